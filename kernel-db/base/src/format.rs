@@ -27,6 +27,10 @@ pub enum Format {
     /// A call for one partition that inserts keys from `unnest`. The previous release would store
     /// the rows of other partitions there too.
     UnnestedKeys,
+    /// A [link](crate::link) in a chunk of a large transaction.
+    LinkedValues,
+    /// The marks of a branch, its locks and truncations, and the reads that a mount has reported.
+    BranchMarks,
 }
 
 impl Format {
@@ -42,6 +46,8 @@ impl Format {
             Self::EntryPieces => 15,
             Self::OpenSnapshots => 15,
             Self::UnnestedKeys => 15,
+            Self::LinkedValues => 15,
+            Self::BranchMarks => 15,
         }
     }
 

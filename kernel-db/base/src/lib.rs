@@ -12,9 +12,11 @@
 //! * [`heartbeats`]: the signs of life that a leader holds in memory.
 //! * [`injected_bugs`]: the bugs that the simulator can inject.
 //! * [`journal`]: each partition's log of provenance events.
+//! * [`link`]: a write that names a large row in place of its bytes.
 //! * [`locks`]: row lock modes.
 //! * [`meter`]: the memory and processor time of a running statement.
 //! * [`notifications`]: the log of committed notifications.
+//! * [`overtime`]: extra time for a statement that makes progress.
 //! * [`pushdown`]: scans that run inside the partitions.
 //! * [`scratch`]: temporary files of large transactions.
 //! * [`sequence`]: the state of a sequence.
@@ -37,11 +39,13 @@ pub mod index_entry;
 pub mod injected_bugs;
 pub mod journal;
 pub mod lease_holder;
+pub mod link;
 pub mod lock_timeout;
 pub mod locks;
 pub mod meter;
 pub mod notifications;
 pub mod overlay_record;
+pub mod overtime;
 pub mod pushdown;
 mod restart;
 pub mod schema_version;

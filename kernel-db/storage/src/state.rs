@@ -122,6 +122,8 @@ pub struct AppliedEntry {
     pub replaced: Vec<(Bytes, Versioned)>,
     /// How some of the values were made from the current ones. The store may share their bytes.
     pub patches: HashMap<Bytes, Patch>,
+    /// For some of the keys, a current row that begins with the value. The store may share its bytes.
+    pub sources: HashMap<Bytes, Bytes>,
     /// Sessions forgotten by this entry; a later request under one is an error, never a second execution.
     pub evicted: Vec<u128>,
     /// The group's members from this entry on, as raft-rs encodes its `ConfState`.

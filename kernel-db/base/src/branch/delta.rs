@@ -30,7 +30,12 @@ pub enum Space {
     /// Only in the services' lane: see [`super::reads`].
     Reads,
     /// Only in the services' lane: the notifications that the merge sends.
+    /// It sends them in the order of their keys.
     Notifications,
+    /// Only in the services' lane: the storage ids of the tables that the branch has truncated.
+    Truncations,
+    /// Only in the services' lane, during a rebase: the branch whose changes this one has taken.
+    Origin,
 }
 
 /// True for the keys of the registry and of all deltas.

@@ -13,7 +13,7 @@
 //! * [`BranchStore`] shows the delta over the base to a transaction.
 //! * [`registry`] lists the branches, and fences their writers when they end.
 //! * [`Changes`] walks a delta for a diff or a merge.
-//! * [`reads`] records which keys of the base a branch has read.
+//! * [`reads`] records which keys of the base a branch has read, and its [`TakenLock`]s.
 //!
 //! Nothing here knows SQL. `docs/internals/branches.md` describes the other parts.
 
@@ -23,6 +23,7 @@ mod modes;
 pub mod reads;
 pub mod registry;
 mod store;
+mod taken_locks;
 
 use crate::error::Error;
 use crate::transaction::Slot;
@@ -30,11 +31,15 @@ pub use changes::{Change, Changes, Pages};
 pub use delta::{Command, Lane, Space, Writer, is_branch_key, row_of, trunk_key};
 pub use modes::{Mode, Modes};
 pub use store::BranchStore;
+pub use taken_locks::{LockKind, TakenLock};
 
 /// The startup option that selects a branch.
 pub const BRANCH: &str = "dbos.branch";
 /// The setting that shows the stamp of the branch's base.
 pub const BRANCH_STAMP: &str = "dbos.branch_stamp";
+
+/// A connection with this setting reports its inputs itself.
+pub const REPORTS_READS: &str = "dbos.mount";
 
 /// What a transaction needs to know of its branch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]

@@ -5,6 +5,7 @@
 //! the reader. A reader that is registered but does not respond has therefore lost its reads.
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 
 use bytes::Bytes;
@@ -40,10 +41,21 @@ pub struct TableReads {
     pub table: u32,
     #[prost(message, repeated, tag = "2")]
     pub spans: Vec<Span>,
+    /// The reads are of a service's table, by a client that reports its inputs itself.
+    #[prost(bool, tag = "3")]
+    pub is_reported: bool,
 }
 
+/// The spans of one table, and their size.
+type Spans = (HashSet<Span>, usize);
+
 #[derive(Default)]
-pub struct ReadLog(Mutex<BTreeMap<u32, (HashSet<Span>, usize)>>);
+pub struct ReadLog {
+    /// By storage id and [`TableReads::is_reported`].
+    tables: Mutex<BTreeMap<(u32, bool), Spans>>,
+    /// This process knows that the branch has the mark [`super::registry::Mark::Locks`].
+    pub is_marked: AtomicBool,
+}
 
 impl Span {
     fn end(&self) -> Vec<u8> {
@@ -71,7 +83,16 @@ impl TableReads {
     pub fn whole(table: u32) -> Self {
         let (from, to) = (vec![0, 0], vec![0, 1]);
         let spans = vec![Span { from, to }];
-        Self { table, spans }
+        Self {
+            table,
+            spans,
+            is_reported: false,
+        }
+    }
+
+    /// Replaces the spans by that of all rows.
+    pub fn widen(&mut self) {
+        self.spans = Self::whole(self.table).spans;
     }
 
     pub fn to_bytes(&self) -> Bytes {
@@ -93,13 +114,13 @@ impl TableReads {
             overlaps
         });
         if self.encoded_len() > TABLE_BYTES_MAX {
-            *self = Self::whole(self.table);
+            self.widen();
         }
     }
 
     /// Adds to the stored reads of a branch.
     pub fn store(mut self, branch: Branch, store: &mut dyn Store) -> Result<()> {
-        let key = Self::key(branch, self.table);
+        let key = self.key(branch);
         if let Some(stored) = store.get_to_write(&key, HOME)? {
             self.spans.extend(Self::from_bytes(&stored)?.spans);
         }
@@ -107,11 +128,10 @@ impl TableReads {
         store.put(&key, self.to_bytes(), HOME)
     }
 
-    pub fn key(branch: Branch, table: u32) -> Bytes {
-        (branch
-            .services_lane()
-            .key_in(Space::Reads, &table.to_be_bytes()))
-        .into()
+    pub fn key(&self, branch: Branch) -> Bytes {
+        let mut key = self.table.to_be_bytes().to_vec();
+        key.extend(self.is_reported.then_some(1));
+        branch.services_lane().key_in(Space::Reads, &key).into()
     }
 }
 
@@ -134,10 +154,10 @@ impl ReadLog {
     }
 
     /// `to` is empty for a single key.
-    pub(super) fn add(&self, from: &[u8], to: &[u8]) {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn add(&self, from: &[u8], to: &[u8], is_reported: bool) {
+        let mut tables = self.tables.lock().unwrap_or_else(PoisonError::into_inner);
         let table = table_of(from);
-        let (spans, bytes) = tables.entry(table).or_default();
+        let (spans, bytes) = tables.entry((table, is_reported)).or_default();
         if *bytes > TABLE_BYTES_MAX {
             return;
         }
@@ -154,10 +174,17 @@ impl ReadLog {
         }
     }
 
+    pub fn add_all(&self, reads: &TableReads) {
+        for (from, to) in reads.spans.iter().map(|span| span.bounds(reads.table)) {
+            self.add(&from, &to, reads.is_reported);
+        }
+    }
+
     pub fn tables(&self) -> Vec<TableReads> {
-        let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let one = |(table, (spans, _)): (&u32, &(HashSet<Span>, usize))| TableReads {
-            table: *table,
+        let tables = self.tables.lock().unwrap_or_else(PoisonError::into_inner);
+        let one = |(&(table, is_reported), (spans, _)): (&(u32, bool), &Spans)| TableReads {
+            table,
+            is_reported,
             spans: spans.iter().cloned().collect(),
         };
         tables.iter().map(one).collect()
@@ -193,12 +220,14 @@ impl Unstored {
         for (_, row) in stored.collect(store)? {
             self.tables.push(TableReads::from_bytes(&row)?);
         }
-        self.tables.sort_by_key(|reads| reads.table);
+        let kind = |reads: &TableReads| (reads.table, reads.is_reported);
+        self.tables.sort_by_key(kind);
         self.tables.dedup_by(|next, last| {
-            if next.table == last.table {
+            let is_same = kind(next) == kind(last);
+            if is_same {
                 last.spans.append(&mut next.spans);
             }
-            next.table == last.table
+            is_same
         });
         self.tables.iter_mut().for_each(TableReads::normalize);
         Ok(Some(self.tables))

@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | `n`, name | 0 | the [`Record`] of an open branch |
 //! | `e`, number (u32) | 0 | the record of an ended branch whose delta is not deleted yet |
+//! | `k`, number, id (u64), a [`Mark`] | 0 | empty |
 //! | `m`, number, partition (u16) | each | the branch's id (u64), and 1 if the branch is full |
 //! | `o`, number, oid (u32) | 0 | an object that the branch has changed; empty if it is dropped |
 //! | `r`, number, reader (u64) | 0 | empty: see [`super::reads`] |
@@ -29,9 +30,47 @@ pub const HOME: Option<Slot> = Some(0);
 pub enum Kind {
     Open = b'n',
     Ended = b'e',
+    Mark = b'k',
     Marker = b'm',
     Object = b'o',
     Reader = b'r',
+}
+
+/// A fact that changes how a branch is merged. A mark is never removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Mark {
+    /// A program has taken a lock in the branch, or has run a serializable transaction.
+    Locks = b'l',
+    /// The branch is that of an atomic job. Its merge is serializable if it has taken locks.
+    Atomic = b'a',
+    /// Its merge is always serializable.
+    Serializable = b's',
+    /// A rebase has found that the trunk has changed something that the branch had read.
+    StaleReads = b'x',
+}
+
+impl Mark {
+    fn key(self, branch: Branch) -> Bytes {
+        let rest = [&branch.id.to_be_bytes()[..], &[self as u8]].concat();
+        Kind::Mark.key_of(branch, &rest)
+    }
+
+    pub fn set(self, branch: Branch, store: &mut dyn Store) -> Result<()> {
+        store.put(&self.key(branch), Bytes::new(), HOME)
+    }
+
+    pub fn all_of(branch: Branch, store: &mut dyn Store) -> Result<Vec<Self>> {
+        let rows = Kind::Mark.rows_of(branch, store)?;
+        let all = [
+            Self::Locks,
+            Self::Atomic,
+            Self::Serializable,
+            Self::StaleReads,
+        ];
+        let is_set = |mark: &Self| rows.iter().any(|(key, _)| *key == mark.key(branch));
+        Ok(all.into_iter().filter(is_set).collect())
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -135,6 +174,19 @@ impl Record {
         };
         let key = Kind::Ended.key_of(self.branch, &[]);
         store.put(&key, ended.encode_to_vec().into(), HOME)
+    }
+
+    /// Ends the branch, and gives its name, its owner and its times to `successor`. Both must be
+    /// fenced.
+    pub fn replace(&self, successor: &Self, wall_us: i64, store: &mut dyn Store) -> Result<()> {
+        self.end(wall_us, store)?;
+        store.delete(&Self::key(&successor.name), HOME)?;
+        let record = Self {
+            branch: successor.branch,
+            schema_version: successor.schema_version,
+            ..self.clone()
+        };
+        store.put(&Self::key(&self.name), record.encode_to_vec().into(), HOME)
     }
 }
 

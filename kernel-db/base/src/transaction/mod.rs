@@ -5,12 +5,14 @@ mod store;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::context::Context;
 use crate::error::{Error, Restart, Result};
 use crate::lock_timeout::LockTimeout;
+use crate::overtime::Overtime;
 pub use split_row::SplitRow;
 pub use store::{
     Dropped, NewKey, Property, Purpose, RowLock, RowWrite, Scan, SlotKey, Store, StoreKind,
@@ -34,6 +36,8 @@ pub const SHORT_STEPS_MAX: u64 = 2048;
 
 /// Steps between two looks at the cancel flag.
 const CANCEL_STEPS: u64 = 4096;
+/// The seconds that a statement can earn with its steps: one for every [`CANCEL_STEPS`].
+const EARNED_S_MAX: u16 = 3600;
 
 /// Counted steps of a transaction, so that a body that takes long cannot depose the leader: every row visited or written
 /// and every procedure statement is a step.
@@ -50,6 +54,10 @@ pub struct Budget {
     /// Present on the thread of a statement that may wait for locks.
     lock_timeout: Option<LockTimeout>,
     has_set_lock_timeout: bool,
+    overtime: Overtime,
+    /// The seconds that the steps may still earn.
+    earnable_s: u16,
+    is_earning: bool,
 }
 
 /// Unless it is configured.
@@ -65,6 +73,9 @@ impl Budget {
             result_bytes_max: RESULT_BYTES_MAX,
             lock_timeout: None,
             has_set_lock_timeout: false,
+            overtime: Overtime::default(),
+            earnable_s: EARNED_S_MAX,
+            is_earning: false,
         }
     }
 
@@ -78,6 +89,9 @@ impl Budget {
             result_bytes_max: RESULT_BYTES_MAX,
             lock_timeout: None,
             has_set_lock_timeout: false,
+            overtime: Overtime::default(),
+            earnable_s: EARNED_S_MAX,
+            is_earning: false,
         }
     }
 
@@ -93,6 +107,24 @@ impl Budget {
     pub fn with_lock_timeout(mut self, timeout: LockTimeout) -> Self {
         self.lock_timeout = Some(timeout);
         self
+    }
+
+    #[must_use]
+    pub fn with_overtime(self, overtime: Overtime) -> Self {
+        Self { overtime, ..self }
+    }
+
+    /// From now on each step postpones the node's statement timeout. This is for work whose size
+    /// the client cannot choose.
+    pub fn earn_time(&mut self) {
+        self.is_earning = true;
+    }
+
+    /// Bounds each further wait for a lock, until [`Self::restore_lock_timeout`].
+    pub fn limit_lock_waits(&self, limit: Duration) {
+        if let Some(timeout) = &self.lock_timeout {
+            timeout.set(limit);
+        }
     }
 
     /// Applies the `lock_timeout` of `context` to the statement's further waits. Only a thread at
@@ -121,7 +153,7 @@ impl Budget {
         if let Some(timeout) = &self.lock_timeout {
             let setting = context.and_then(|context| context.setting("lock_timeout"));
             let ms = setting.and_then(|ms| ms.parse().ok()).unwrap_or(0);
-            timeout.set(std::time::Duration::from_millis(ms));
+            timeout.set(Duration::from_millis(ms));
         }
     }
 
@@ -185,6 +217,10 @@ impl Budget {
             Some(cancel) if cancel.load(Ordering::Relaxed) => Err(Error::cancelled()),
             Some(_) => {
                 crate::meter::reserve(0)?;
+                if self.is_earning && self.earnable_s > 0 {
+                    self.earnable_s -= 1;
+                    self.overtime.earn(Duration::from_secs(1));
+                }
                 let next = n.max(CANCEL_STEPS);
                 self.given += next - self.left;
                 self.left = next - n;

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Slot, SplitRow};
-use crate::branch::{Branch, Writer};
+use crate::branch::{Branch, Space, Writer};
 use crate::error::{Error, Result};
 use crate::heartbeats::Heartbeats;
 use crate::journal::{self, Entry, PageBuilder};
+use crate::link::RowCopy;
 use crate::locks::{LockMode, WaitPolicy};
 use crate::scratch::ScratchFile;
 use crate::sequence::{Position, SequenceRow, Series};
@@ -121,6 +122,8 @@ pub enum RowWrite {
     PutNew(Bytes),
     /// As `Put`. An overlay copies the row only into its log entry.
     PutSplit(Arc<SplitRow>),
+    /// As `Put`. A gateway's transaction buffers and sends only a [link](crate::link).
+    PutCopy(Arc<RowCopy>),
     Delete,
 }
 
@@ -135,6 +138,7 @@ impl RowWrite {
         match self {
             Self::Put(value) | Self::PutNew(value) => Some(value),
             Self::PutSplit(row) => Some(row.joined()),
+            Self::PutCopy(copy) => Some(copy.value.clone()),
             Self::Delete => None,
         }
     }
@@ -193,6 +197,8 @@ pub enum StoreMode {
     ReadNewest(bool),
     /// In a branch: the rights with which rows are written.
     WriteAs(Writer),
+    /// In a branch: the further reads of this run are not recorded.
+    SkipReads,
     /// The transaction's lock requests and its commit pass these read leases of `holder`.
     KeepLeases { holder: i64, numbers: Vec<i64> },
 }
@@ -287,8 +293,8 @@ pub trait Store {
         }
     }
 
-    /// In a branch: keeps a notification for the merge, which sends them in the order of `order`.
-    fn defer_notification(&mut self, _order: &[u8], _encoded: Bytes) -> Result<()> {
+    /// In a branch: keeps something other than a row for the merge.
+    fn write_note(&mut self, _: Space, _key: &[u8], _value: Bytes) -> Result<()> {
         Err(no_branches())
     }
 

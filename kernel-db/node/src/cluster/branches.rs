@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -16,8 +17,9 @@ use super::Snapshots;
 use super::kept::bounds;
 use kernel_base::branch::Branch;
 use kernel_base::branch::reads::ReadLog;
-use kernel_base::branch::registry::{Kind, Record};
+use kernel_base::branch::registry::{Kind, Mark, Record};
 use kernel_base::error::Result;
+use kernel_base::format::Format;
 use kernel_base::transaction::{Budget, Store};
 use kernel_host::tasks::unbox;
 use kernel_replication::txn_manager::{Body, Isolation, Job, may_pass};
@@ -128,6 +130,35 @@ impl Branches {
             Record::find(&name, store)
         }))
         .await
+    }
+
+    /// False until an upgrade has finished.
+    pub fn may_write_marks(&self) -> bool {
+        let node = &self.snapshots.cluster.event_loop.loops().node;
+        Format::BranchMarks.is_writable(node.versions.get().active)
+    }
+
+    /// Stores [`Mark::Locks`] before a program's first lock, in a transaction of its own. The mark
+    /// therefore outlives a rollback, and a node that loses its log of reads.
+    pub async fn mark_locks(&self, branch: Branch, deadline: Instant) -> Result<()> {
+        let log = ReadLog::find(branch).filter(|log| !log.is_marked.load(Ordering::Relaxed));
+        let Some(log) = log.filter(|_| self.may_write_marks()) else {
+            return Ok(());
+        };
+        let mark = move |store: &mut dyn Store, _| Mark::Locks.set(branch, store);
+        self.transact((Reach::Registry, deadline), mark).await?;
+        log.is_marked.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// True once the branch is merged, dropped or replaced.
+    pub async fn has_ended(&self, branch: Branch, deadline: Instant) -> Result<bool> {
+        let has_ended = move |store: &mut dyn Store, _| {
+            let (key, slot) = branch.marker(0);
+            let marker = store.get(&key, slot)?;
+            Ok(branch.check_marker(marker.as_deref()).is_err())
+        };
+        self.transact((Reach::Registry, deadline), has_ended).await
     }
 
     /// The open or the ended branches.

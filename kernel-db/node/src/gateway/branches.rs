@@ -21,13 +21,13 @@ use super::Gateway;
 use super::plans::PlanCache;
 use crate::cluster::{MAINTENANCE_TIMEOUT, Reach};
 use crate::protocol::{Execute, answer};
-use kernel_base::branch::reads::{ReadLog, TableReads};
+use kernel_base::branch::reads::ReadLog;
 use kernel_base::branch::registry::{HOME, Kind, Record};
-use kernel_base::branch::{BRANCH, ended};
+use kernel_base::branch::{BRANCH, LockKind, ended};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
 use kernel_host::tasks::spawn_local;
-use kernel_sql::exec::branch::require_owner;
+use kernel_sql::exec::branch::{hide_personal_keys, require_owner};
 
 /// A branch is closed when it was unused between two such checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -172,10 +172,7 @@ impl BranchGateways {
                 break;
             }
             let has_ended = check == 0
-                && match branches.find(&record.name, deadline()).await {
-                    Ok(found) => found.branch != record.branch,
-                    Err(error) => error.sqlstate() == sqlstate::UNDEFINED_OBJECT,
-                };
+                && (branches.has_ended(record.branch, deadline()).await).unwrap_or(false);
             if has_ended {
                 self.trunk.connections.terminate_in_branch(record.branch.id);
             }
@@ -192,12 +189,11 @@ impl BranchGateways {
     async fn store_reads(&self, open: &OpenBranch) -> Result<()> {
         let (branch, catalog) = (open.record.branch, self.trunk.schema.catalog());
         let mut tables = ReadLog::open(branch).tables();
-        for reads in &mut tables {
-            // A span may hold a personal value, which no erasure could find there.
-            if (catalog.table_by_id(reads.table)).is_none_or(|table| table.personal.is_some()) {
-                *reads = TableReads::whole(reads.table);
-            }
+        if !self.trunk.schema.branches.may_write_marks() {
+            tables.retain(|reads| LockKind::of(reads).is_none());
+            (tables.iter_mut()).for_each(|reads| reads.is_reported = false);
         }
+        (tables.iter_mut()).for_each(|reads| hide_personal_keys(&catalog, reads));
         let key = Kind::Reader.key_of(branch, &open.reader.to_be_bytes());
         let stored = (self.trunk.schema.branches).transact(
             (Reach::Registry, deadline()),

@@ -52,7 +52,7 @@ impl Gateway {
             Err(error) if error.is_restart(Restart::TooLong) => {}
             done => return std::future::ready(done).boxed_local(),
         }
-        let budget = Budget::until(Arc::clone(&txn.cancel));
+        let budget = Budget::until(Arc::clone(&txn.cancel)).with_overtime(txn.overtime.clone());
         env.budget = budget.with_results(self.config.result_bytes_max);
         let work = Arc::clone(&txn.work);
         let unsent = Arc::clone(&self.peers.unsent);

@@ -426,6 +426,7 @@ impl Txn {
             stream: None,
             cancel: Arc::clone(&self.cancel),
             deadline: self.deadline,
+            overtime: self.overtime.clone(),
         }
     }
 

@@ -152,6 +152,13 @@ impl SystemTables for ClusterView {
         })
     }
 
+    fn mark_locks(&self, branch: Branch) -> Result<()> {
+        self.ask(async move |parts| {
+            let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
+            parts.schema.branches.mark_locks(branch, deadline).await
+        })
+    }
+
     fn unstored_reads(&self, branch: Branch) -> Result<Unstored> {
         self.ask(async move |parts| parts.status.unstored_reads(branch).await)
     }

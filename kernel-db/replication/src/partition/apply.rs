@@ -3,12 +3,14 @@
 //! I7: apply sees bytes only; no SQL, clock or randomness, so that all replicas end with the same state. An error here
 //! must stop the node: a replica that skips an entry is no replica.
 
+use bytes::Bytes;
 use raft::eraftpb::{Entry, EntryType};
 
 use super::decode::Remainder;
 use super::named::{Found, Named, NamedValues};
 use super::patches;
 use kernel_base::error::{Error, Result};
+use kernel_base::link::Link;
 use kernel_storage::{
     AppliedEntry, Checkpoint, Op, Patch, Section, SessionRecord, StateStore, Versioned,
 };
@@ -31,7 +33,7 @@ pub struct ApplyJob {
     pub install: Option<Checkpoint>,
     pub entries: Vec<Entry>,
     /// Index of each entry that changes the members, and the members from there on.
-    pub members: Vec<(u64, bytes::Bytes)>,
+    pub members: Vec<(u64, Bytes)>,
 }
 
 impl ApplyJob {
@@ -80,6 +82,12 @@ pub fn run<S: StateStore>(store: &S, job: ApplyJob) -> Result<AppliedReport> {
             changes = 0;
             fill_patched(store, &mut entry)?;
         }
+        if has_links(&entry) {
+            store.apply(&std::mem::take(&mut decoded))?;
+            fill_linked(store, &mut entry)?;
+            // The values are large, so they do not wait for further entries.
+            changes = CHANGES_PER_WRITE;
+        }
         if !again {
             values.note(&entry.ops);
             changes += entry.ops.len() + entry.sections.iter().map(|s| s.ops.len()).sum::<usize>();
@@ -114,17 +122,37 @@ fn fill_patched<S: StateStore>(store: &S, entry: &mut AppliedEntry) -> Result<()
     Ok(())
 }
 
+fn has_links(entry: &AppliedEntry) -> bool {
+    let mut settled = entry.sections.iter().flat_map(|section| &section.ops);
+    settled.any(|op| matches!(op, Op::Put { value, .. } if Link::of(value).is_some()))
+}
+
+/// Gives the writes that are links their values. The locks of their transaction keep the sources
+/// as they are (I12), so every replica finds the same bytes.
+fn fill_linked<S: StateStore>(store: &S, entry: &mut AppliedEntry) -> Result<()> {
+    for op in entry.sections.iter_mut().flat_map(|s| &mut s.ops) {
+        if let Op::Put { key, value, .. } = op
+            && let Some(link) = Link::of(value)
+        {
+            let source = Bytes::copy_from_slice(link.source);
+            *value = link.resolve(store.get(&source)?.map(|row| row.value))?;
+            entry.sources.insert(key.clone(), source);
+        }
+    }
+    Ok(())
+}
+
 /// A write whose value [`fill_patched`] adds.
-fn patched_op(key: bytes::Bytes, patch: Patch, entry: &mut AppliedEntry) -> Op {
+fn patched_op(key: Bytes, patch: Patch, entry: &mut AppliedEntry) -> Op {
     entry.patches.insert(key.clone(), patch);
-    let (value, fresh) = (bytes::Bytes::new(), false);
+    let (value, fresh) = (Bytes::new(), false);
     Op::Put { key, value, fresh }
 }
 
 /// An entry and its floor. Without `values` it may lack changes of settled transactions.
 fn decode<S: StateStore>(
     entry: Entry,
-    members: Option<bytes::Bytes>,
+    members: Option<Bytes>,
     values: Option<&mut NamedValues<'_, S>>,
 ) -> Result<(AppliedEntry, u64)> {
     let normal = entry.get_entry_type() == EntryType::EntryNormal;
@@ -275,7 +303,6 @@ fn session_id(bytes: &[u8]) -> Result<u128> {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use prost::Message as _;
 
     use super::*;

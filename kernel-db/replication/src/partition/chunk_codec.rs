@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use kernel_base::link::Link;
 use kernel_storage::{RowOffsets, SortedRun};
 
 use super::decode::field;
@@ -15,6 +16,8 @@ use crate::txn::messages::{Span, user_table_of};
 /// for a few milliseconds.
 const CHUNK_WRITES: usize = 2048;
 const CHUNK_BYTES: usize = 512 << 10;
+/// The bytes that the links of one chunk stand for. Apply holds those of a few chunks in memory.
+const LINKED_BYTES: usize = 1 << 20;
 
 const CHUNK_WRITE: u8 = bytes_field(1);
 const CHUNK_SPAN_NUMBER: u8 = 2;
@@ -61,6 +64,7 @@ impl ChunkWriter {
 struct OpenChunk {
     data: Vec<u8>,
     writes: usize,
+    linked_bytes: usize,
     first_key: Range<usize>,
     last_key: Range<usize>,
 }
@@ -70,6 +74,7 @@ impl OpenChunk {
         self.writes == 0
             || self.writes < CHUNK_WRITES
                 && self.data.len() < CHUNK_BYTES
+                && self.linked_bytes < LINKED_BYTES
                 && self.data[self.last_key.clone()].first_chunk::<4>() == key.first_chunk()
     }
 
@@ -85,6 +90,7 @@ impl OpenChunk {
         self.last_key = data.len() - key.len()..data.len();
         if let Some(value) = value {
             put_field(data, WRITE_VALUE, value);
+            self.linked_bytes += Link::of(value).map_or(0, |link| link.length);
         }
         data.extend_from_slice(flag);
         if self.writes == 0 {
@@ -101,6 +107,7 @@ impl OpenChunk {
         }
         let bytes = Bytes::copy_from_slice(&self.data);
         self.data.clear();
+        self.linked_bytes = 0;
         let writes = std::mem::take(&mut self.writes);
         EncodedChunk {
             group,
@@ -122,6 +129,9 @@ pub(super) fn sorted_run(chunk: &Bytes, ts: u64) -> Option<SortedRun> {
         let (value, WRITE_IS_FRESH) = field(write, WRITE_VALUE)? else {
             return None;
         };
+        if Link::of(value).is_some() {
+            return None;
+        }
         let (key, value) = (offsets(key)?, offsets(value)?);
         rows.push(RowOffsets { key, value });
         rest = after;

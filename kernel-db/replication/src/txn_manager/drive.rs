@@ -372,6 +372,7 @@ impl TxnManager {
         let (job, partitions) = (Arc::clone(job), self.partitions());
         let budget = Budget::until(Arc::clone(&job.bounds.cancel));
         let budget = budget.with_results(self.config.limits.bytes);
+        let budget = budget.with_overtime(job.bounds.overtime.clone());
         self.env.run_on_thread(Box::new(move || {
             let budget = budget.with_lock_timeout(lock_timeout.clone());
             let mut result = job.run(&mut work, partitions, budget);

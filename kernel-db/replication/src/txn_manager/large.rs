@@ -16,6 +16,7 @@ use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::journal::is_journal_key;
+use kernel_base::link::Link;
 use kernel_base::transaction::RowLock;
 
 use super::commit::Recorded;
@@ -79,6 +80,9 @@ impl Work {
                 let (key, written) = version?;
                 let table = key.first_chunk().copied().map(u32::from_be_bytes);
                 match table.filter(|_| self.is_staged(&key)) {
+                    None if written.value.as_deref().and_then(Link::of).is_some() => {
+                        return Err(Error::internal("a linked value is not staged"));
+                    }
                     None => writes.push((key, written)),
                     Some(table) => {
                         from = table_range(table).to.to_vec();
@@ -144,7 +148,7 @@ impl TxnManager {
             let (mut count_left, mut bytes_left) =
                 (limits.entry_writes / 2, limits.memory_bytes / 4);
             for (table, writes) in tables {
-                if writes.count <= count_left && writes.bytes <= bytes_left {
+                if !writes.has_links && writes.count <= count_left && writes.bytes <= bytes_left {
                     (count_left, bytes_left) =
                         (count_left - writes.count, bytes_left - writes.bytes);
                     continue;

@@ -14,6 +14,7 @@ use super::runs::merge_runs;
 use crate::txn::messages::{KeptLeases, LockMode, Span, WaitPolicy};
 use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Restart, Result};
+use kernel_base::link::Link;
 use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
@@ -154,7 +155,7 @@ impl<'a> TxnStore<'a> {
 
     fn get_as(&mut self, key: &[u8], slot: Option<Slot>, intent: Intent) -> Result<Option<Bytes>> {
         if let Some(written) = self.buffer.get(key)? {
-            return Ok(written.value);
+            return Ok(resolved(written, self.rows)?.value);
         }
         if let Some(slot) = slot {
             return self.rows.get(self.group_of(slot), key, intent);
@@ -198,6 +199,8 @@ impl<'a> TxnStore<'a> {
             // need not be in the statement's scope.
             let is_wanted = |w: &Written| scan.slot.is_none() || groups.contains(&w.group);
             let own = own.filter(|own| own.as_ref().map_or(true, |(_, w)| is_wanted(w)));
+            let rows = &mut *self.rows;
+            let own = own.map(|own| own.and_then(|(key, w)| Ok((key, resolved(w, rows)?))));
             merge(stored, own, scan.reverse, end, out)?;
             match scan.reverse {
                 true => to = part_from,
@@ -275,6 +278,16 @@ impl<'a> TxnStore<'a> {
             )),
         }
     }
+}
+
+/// The write with its value in place of a link. The transaction has locked the source.
+#[inline]
+fn resolved(mut written: Written, rows: &mut dyn Rows) -> Result<Written> {
+    if let Some(link) = written.value.as_deref().and_then(Link::of) {
+        let source = rows.get(written.group, link.source, Intent::Write)?;
+        written.value = Some(link.resolve(source)?);
+    }
+    Ok(written)
 }
 
 fn in_order(a: &[u8], b: &[u8], reverse: bool) -> Ordering {
@@ -398,7 +411,7 @@ impl Store for TxnStore<'_> {
             StoreMode::KeepLeases { holder, numbers } => {
                 self.kept_leases = Some(Box::new(KeptLeases { holder, numbers }));
             }
-            StoreMode::WriteAs(_) => {}
+            StoreMode::WriteAs(_) | StoreMode::SkipReads => {}
         }
     }
 
@@ -451,6 +464,10 @@ impl Store for TxnStore<'_> {
             self.buffer.spill()?;
         }
         let group = self.group_of(slot);
+        if let RowWrite::PutCopy(copy) = &write {
+            self.buffer.write_link(shared::copy(key), group, copy);
+            return Ok(());
+        }
         let is_new = write.is_new();
         self.buffer
             .write(shared::copy(key), group, write.into_value(), is_new);

@@ -1,20 +1,22 @@
-//! DDL in a branch: what it may change, what its commit writes, and the end of its storage.
+//! DDL in a branch: what it may change, what its commit writes, its merge, and the end of its storage.
 //!
 //! The changed objects go to the branch's own rows. The commit also writes the next version row, so
 //! every node plans the branch's statements again, as after DDL on the trunk.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::schema::{CommitRows, stamped};
+use crate::{Change, DdlStatement};
 use kernel_base::branch::registry::Kind;
 use kernel_base::branch::{Branch, Mode, refused};
 use kernel_base::error::Result;
 use kernel_base::schema_version::{next_row, version_of};
 use kernel_base::transaction::{Dropped, SLOTS, Scan, Slot, Store, StoreMode, TxnEnv};
-use kernel_sql_engine::catalog::{Catalog, Key, Object, Sequence};
-use kernel_sql_engine::exec::branch::Rules;
+use kernel_sql_engine::catalog::{Catalog, Key, Object, Sequence, Table};
+use kernel_sql_engine::exec::branch::{OwnObjects, Rules};
 use kernel_sql_engine::exec::keys;
 use kernel_sql_engine::schema::Uncommitted;
 
@@ -32,11 +34,97 @@ pub(crate) fn check_change(
             format!("change the service's table \"{}\"", table.name),
         )),
         (Some(Object::Sequence(old)), Some(Object::Sequence(new)))
-            if series(old) != series(new) =>
+            if series(old) != series(new) && rules.shared_sequences.contains(&old.meta.oid) =>
         {
-            Err(refused("restart a sequence or change its series"))
+            Err(refused(
+                "restart a sequence of the trunk or change its series",
+            ))
         }
+        (Some(Object::Function(def)), _) if rules.substitutes.contains_key(&def.meta.oid) => Err(
+            refused(format!("change the service's function {}", def.name)),
+        ),
         _ => Ok(()),
+    }
+}
+
+/// The objects of a branch, whose definitions on the trunk are still those of its base.
+#[derive(Debug)]
+pub(crate) struct MergedObjects(pub OwnObjects);
+
+impl DdlStatement for MergedObjects {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        let tables = self
+            .0
+            .keys()
+            .filter_map(|oid| change.catalog.table_by_oid(*oid));
+        let tables: Vec<Arc<Table>> = tables.cloned().collect();
+        // Each call adds its locks to one request.
+        let locked = tables.iter().map(|table| change.lock_table(table));
+        locked
+            .collect::<Vec<_>>()
+            .into_iter()
+            .collect::<Result<()>>()?;
+        for (oid, object) in &self.0 {
+            let old = change.catalog.table_by_oid(*oid).cloned();
+            let mut object = object.clone();
+            if let Some(Object::Table(new)) = &mut object {
+                date_storage(change, Arc::make_mut(new), old.as_deref());
+            }
+            if let Some(old) = &old {
+                drop_unused_storage(change, old, object.as_ref().and_then(Object::as_table));
+            }
+            match object {
+                Some(object) => change.catalog.put(object),
+                None => drop(change.catalog.remove(*oid)),
+            }
+        }
+        Ok("MERGE".to_owned())
+    }
+
+    fn has_consequences(&self) -> bool {
+        false
+    }
+}
+
+/// Rows and indexes that the branch has made exist only from this version on.
+fn date_storage(change: &Change<'_>, new: &mut Table, old: Option<&Table>) {
+    let version = change.next_version();
+    let kept = old.filter(|old| old.id == new.id);
+    for index in &mut new.indexes {
+        if kept.is_none_or(|old| index.id >= old.next_index_id) {
+            index.since = kept.map(|_| version);
+        }
+    }
+    if kept.is_some() {
+        return;
+    }
+    new.since = Some(version);
+    let old_id = old
+        .map(|old| old.id)
+        .filter(|_| change.kept_until_us.is_some());
+    let earlier = old.map_or(&[][..], |old| &old.emptied);
+    new.emptied
+        .retain(|emptied| Some(emptied.id) == old_id || earlier.contains(emptied));
+    for emptied in new.emptied.iter_mut().filter(|own| Some(own.id) == old_id) {
+        emptied.until = version;
+        emptied.kept_until_us = change.kept_until_us.unwrap_or_default();
+    }
+}
+
+fn drop_unused_storage(change: &mut Change<'_>, old: &Table, new: Option<&Arc<Table>>) {
+    let storage = |table: &Table| {
+        let emptied = table.emptied.iter().map(|emptied| emptied.id);
+        BTreeSet::from_iter(emptied.chain([table.id]))
+    };
+    let used = new.map(|new| storage(new)).unwrap_or_default();
+    storage(old)
+        .difference(&used)
+        .for_each(|id| change.drop_rows(*id));
+    if let Some(new) = new.filter(|new| new.id == old.id) {
+        let is_used = |id| new.all_indexes().any(|index| index.id == id);
+        for index in old.all_indexes().filter(|index| !is_used(index.id)) {
+            change.drop_storage(old.id, Some(index.id));
+        }
     }
 }
 

@@ -90,9 +90,11 @@ pub(super) fn run(
     };
     let (tag, read) = Dependencies::record(&before, || {
         let tag = statement.apply(&mut change)?;
-        follow_changes(&mut change, &before)?;
-        crate::types::follow_types(&mut change, &before)?;
-        note_former_columns(&mut change, &before);
+        if statement.has_consequences() {
+            follow_changes(&mut change, &before)?;
+            crate::types::follow_types(&mut change, &before)?;
+            note_former_columns(&mut change, &before);
+        }
         check_personal_tables(&change.catalog)?;
         check_no_personal_source(&change.catalog)?;
         audit_access(&mut change, &before, &plan.text)?;

@@ -6,6 +6,7 @@ use super::{Change, DdlStatement};
 use kernel_base::branch;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, Key, Privileges, Relation, Table};
+use kernel_sql_engine::exec::branch::note_table_lock;
 use kernel_sql_engine::schema::{Lock, Mode};
 use kernel_sql_syntax::ddl::lock_table::{LockTable, TableLockMode};
 use kernel_sql_syntax::object_name;
@@ -43,6 +44,7 @@ impl DdlStatement for LockTable {
         }
         let (mode, privileges) = lock_of(self.mode);
         let mut locks = Vec::with_capacity(self.names.len());
+        let mut tables = Vec::new();
         for name in &self.names {
             let (schema, name) = object_name(name)?;
             match change.catalog.readable_relation(schema.as_deref(), &name) {
@@ -57,6 +59,7 @@ impl DdlStatement for LockTable {
                     // Exclusive lockers queue at the object, or each could get some partitions.
                     locks.push((Lock::Catalog(Key::object(table.meta.oid)), mode));
                     locks.push((Lock::Table(table.id), mode));
+                    tables.push(std::sync::Arc::clone(table));
                 }
                 Some(Relation::View(view)) => {
                     change.catalog.require(view.secured(), privileges)?;
@@ -70,6 +73,10 @@ impl DdlStatement for LockTable {
             }
         }
         change.lock(&locks, self.no_wait)?;
+        if mode != Mode::Use && change.catalog.branch.is_some() {
+            change
+                .with_executor(|ctx| tables.iter().try_for_each(|own| note_table_lock(own, ctx)))?;
+        }
         Ok("LOCK TABLE".to_string())
     }
 }

@@ -11,6 +11,7 @@ use crate::tables::select_into;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::Catalog;
 use kernel_sql_engine::exec::ExecCtx;
+use kernel_sql_engine::exec::branch::OwnObjects;
 use kernel_sql_engine::extensions::{DdlExtension, DdlPlan, SchemaChange};
 use kernel_sql_engine::prepare::{Prepared, prepare_schema_change};
 use kernel_sql_syntax::ddl::Ddl;
@@ -24,6 +25,11 @@ pub(crate) trait DdlStatement: Debug + Send + Sync {
     /// The command tag, if the statement has nothing to do in a session that reads the past.
     fn tag_in_the_past(&self) -> Option<&'static str> {
         None
+    }
+
+    /// False if the statement itself changes all that depends on its objects.
+    fn has_consequences(&self) -> bool {
+        true
     }
 }
 
@@ -109,6 +115,10 @@ pub struct DdlExecutor;
 impl DdlExtension for DdlExecutor {
     fn schema_change(&self, statement: &Syntax) -> Box<dyn SchemaChange> {
         Box::new(Runnable(statement.clone()))
+    }
+
+    fn merged_objects(&self, objects: OwnObjects) -> Box<dyn SchemaChange> {
+        Box::new(Runnable(crate::branch::MergedObjects(objects)))
     }
 
     fn with_function(

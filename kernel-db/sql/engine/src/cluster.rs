@@ -81,6 +81,11 @@ pub trait SystemTables: Send + Sync {
         Err(no_branches())
     }
 
+    /// Stores that a program has taken a lock in the branch, outside of the transaction.
+    fn mark_locks(&self, _branch: Branch) -> Result<()> {
+        Err(no_branches())
+    }
+
     /// Asks all nodes what they have read in the branch.
     fn unstored_reads(&self, _branch: Branch) -> Result<Unstored> {
         Err(no_branches())

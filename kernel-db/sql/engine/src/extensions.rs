@@ -11,6 +11,7 @@ use sqlparser::ast::CreateFunction;
 use crate::catalog::{Catalog, NameScope, Table};
 use crate::exec::ExecCtx;
 use crate::exec::batches::BatchExtension;
+use crate::exec::branch::OwnObjects;
 use crate::functions::overload::Overload;
 use crate::functions::set::{Resolver, Rows};
 use crate::functions::{self, Lookup};
@@ -23,6 +24,9 @@ use kernel_sql_syntax::parser::Syntax;
 pub trait DdlExtension: Sync {
     /// The change that a DDL statement makes when it runs.
     fn schema_change(&self, statement: &Syntax) -> Box<dyn SchemaChange>;
+
+    /// The change that gives the catalogue a branch's objects, as they are.
+    fn merged_objects(&self, objects: OwnObjects) -> Box<dyn SchemaChange>;
 
     /// A copy of `catalog` with one more function, for DO. The copy is never stored.
     fn with_function(
@@ -56,6 +60,23 @@ impl DdlPlan {
     pub(crate) fn run(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<String> {
         self.change.run(self, ctx, params)
     }
+}
+
+/// Runs [`DdlExtension::merged_objects`] as a part of the statement.
+pub(crate) fn merge_objects(
+    objects: OwnObjects,
+    branch: &str,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let plan = DdlPlan {
+        change: ddl()?.merged_objects(objects),
+        has_query: false,
+        takes_snapshot: false,
+        text: format!("the merge of branch {branch}"),
+        params: ParamScope::default(),
+        scope: Arc::clone(ctx.acting_catalog().scope()),
+    };
+    plan.run(ctx, &[]).map(drop)
 }
 
 /// Implemented by `kernel-sql-system`.

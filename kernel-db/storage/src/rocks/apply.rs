@@ -197,6 +197,12 @@ impl RocksState {
             let Op::Put { key, value, .. } = op else {
                 continue;
             };
+            if let Some(source) = entry.sources.get(key)
+                && let Some(source) = self.stored_row(source)?
+            {
+                references.push(self.values.shared(value, &source.value)?);
+                continue;
+            }
             let patch = entry.patches.get(key);
             let old = patch.map(|_| self.stored_row(key)).transpose()?.flatten();
             references.push(match patch.zip(old) {

@@ -115,6 +115,18 @@ impl Values {
         Ok(new)
     }
 
+    /// As [`Values::whole`], for a value with which the stored value `source` begins.
+    pub(super) fn shared(&self, value: &Bytes, source: &[u8]) -> Result<Reference> {
+        let mut new = self.whole(value);
+        let frozen = &self.writing().frozen;
+        if let Some(source) = Reference::decode(source)?
+            && !(source.extents()).any(|extent| frozen.contains(&extent.segment))
+        {
+            new.pieces = source.range(0, value.len() as u64).collect();
+        }
+        Ok(new)
+    }
+
     /// Replaces the long literals of `references` by extents. It writes those that the log has not.
     pub(super) fn store(&self, references: &mut [Reference]) -> Result<()> {
         let mut writing = self.writing();

@@ -22,6 +22,8 @@ pub struct BranchStore<'a> {
     branch: Branch,
     modes: &'a Modes,
     log: Option<Arc<ReadLog>>,
+    /// See [`super::reads::TableReads::is_reported`].
+    reports_reads: bool,
     /// A slot of a partition that the transaction may read.
     home: Slot,
     writer: Writer,
@@ -42,6 +44,7 @@ impl<'a> BranchStore<'a> {
             branch,
             modes,
             log: None,
+            reports_reads: false,
             home,
             writer: Writer::default(),
             has_read: false,
@@ -53,9 +56,12 @@ impl<'a> BranchStore<'a> {
     }
 
     /// Records the reads of the base in `log`.
-    pub fn with_log(self, log: Arc<ReadLog>) -> Self {
-        let log = Some(log);
-        Self { log, ..self }
+    pub fn with_log(self, log: Arc<ReadLog>, reports_reads: bool) -> Self {
+        Self {
+            log: Some(log),
+            reports_reads,
+            ..self
+        }
     }
 
     /// Ends a run. It fails if the branch has ended, or if the run has added to a full branch.
@@ -125,8 +131,9 @@ impl<'a> BranchStore<'a> {
     }
 
     fn note_read(&self, from: &[u8], to: &[u8]) {
-        if let Some(log) = self.log.as_ref().filter(|_| self.mode(from).is_merged()) {
-            log.add(from, to);
+        let mode = self.mode(from);
+        if let Some(log) = self.log.as_ref().filter(|_| mode.is_merged()) {
+            log.add(from, to, self.reports_reads && mode == Mode::Merged);
         }
     }
 }

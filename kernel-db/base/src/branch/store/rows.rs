@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::BranchStore;
+use crate::branch::registry::HOME;
 use crate::branch::{Mode, Space, row_of};
 use crate::error::Result;
 use crate::heartbeats::Heartbeats;
@@ -98,6 +99,7 @@ impl Store for BranchStore<'_> {
     fn set(&mut self, mode: StoreMode) {
         match mode {
             StoreMode::WriteAs(writer) => self.writer = writer,
+            StoreMode::SkipReads => self.log = None,
             StoreMode::AcceptHeads(_) | StoreMode::ReadNewest(_) | StoreMode::KeepLeases { .. } => {
                 self.trunk.set(mode);
             }
@@ -211,15 +213,11 @@ impl Store for BranchStore<'_> {
         Err(read_only())
     }
 
-    fn defer_notification(&mut self, order: &[u8], encoded: Bytes) -> Result<()> {
-        let slot = crate::notifications::SLOT;
-        self.written = Some(slot);
+    fn write_note(&mut self, space: Space, key: &[u8], value: Bytes) -> Result<()> {
+        self.written = HOME;
         self.has_grown = true;
-        let key = self
-            .branch
-            .services_lane()
-            .key_in(Space::Notifications, order);
-        self.trunk.put(&key, encoded, Some(slot))
+        let key = self.branch.services_lane().key_in(space, key);
+        self.trunk.put(&key, value, HOME)
     }
 
     fn savepoint(&mut self) -> usize {

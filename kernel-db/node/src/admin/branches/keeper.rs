@@ -197,7 +197,7 @@ fn free_number(branch: Branch, store: &mut dyn Store) -> Result<()> {
     {
         return Ok(());
     }
-    for kind in [Kind::Object, Kind::Reader] {
+    for kind in [Kind::Mark, Kind::Object, Kind::Reader] {
         for (key, _) in kind.rows_of(branch, store)? {
             store.delete(&key, HOME)?;
         }

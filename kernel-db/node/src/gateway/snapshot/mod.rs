@@ -46,6 +46,7 @@ pub(super) struct SnapshotRead {
     pub stream: Option<Arc<dyn RowStream>>,
     pub cancel: Arc<AtomicBool>,
     pub deadline: Instant,
+    pub overtime: kernel_base::overtime::Overtime,
 }
 
 pub(super) enum ReadScope {

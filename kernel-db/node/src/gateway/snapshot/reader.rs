@@ -82,7 +82,8 @@ impl Reader {
         let cancel = Arc::clone(&self.job.read.cancel);
         let partition = partition_in(&self.snapshot.groups);
         let Snapshot { store, env, .. } = &mut self.snapshot;
-        env.budget = Budget::until(cancel).with_results(self.job.result_bytes_max);
+        let budget = Budget::until(cancel).with_overtime(self.job.read.overtime.clone());
+        env.budget = budget.with_results(self.job.result_bytes_max);
         let outcomes = self.job.run(store, env, partition, &statements);
         self.finish(check_retained(retained_until_us).and(outcomes))
     }

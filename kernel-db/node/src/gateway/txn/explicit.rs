@@ -20,6 +20,7 @@ use crate::gateway::reshape::{Described, described, show_columns};
 use crate::gateway::snapshot::{ReadScope, SnapshotRead};
 use crate::gateway::submit::plan_of;
 use crate::gateway::{Connection, Gateway, lock_wait, statement_timeout};
+use kernel_base::branch::REPORTS_READS;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_host::tasks::spawn_local;
@@ -116,6 +117,13 @@ impl Gateway {
         if mode.read_only {
             refuse_write(&plan.prepared.kind)?;
         }
+        if let Some(own) = &self.schema.of_branch
+            && mode.isolation == Isolation::Serializable
+            && info.context().setting(REPORTS_READS).is_none()
+        {
+            let marked = (self.schema.branches).mark_locks(own.branch, bounds.end().into());
+            Box::pin(marked).await?;
+        }
         let system = match plan.reads_system() {
             true => {
                 let view = Box::pin(self.views.for_tables(&plan.system_tables));
@@ -209,6 +217,7 @@ impl Gateway {
             stream,
             cancel: Arc::clone(&statement.bounds.cancel),
             deadline: statement.bounds.deadline.into(),
+            overtime: statement.bounds.overtime.clone(),
         })
     }
 

@@ -28,6 +28,7 @@ use crate::txn::messages::{
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::journal;
+use kernel_base::link::Link;
 use kernel_storage::{StateStore, Versioned};
 
 /// Rows looked at, and bytes read or written, in one step: the event loop is held for milliseconds.
@@ -299,6 +300,11 @@ impl<S: StateStore> Executor<S> {
             mut gone,
             is_last: last,
         } = self.next_staged(settle, from, takes_runs)?;
+        for (_, value, _) in &mut rows {
+            if let Some(link) = value.as_deref().and_then(Link::of) {
+                *value = Some(link.resolve(self.overlay.begin().get(link.source, None)?)?);
+            }
+        }
         let place = gone.last().cloned();
         if place.is_none() && !last {
             return Ok(Step::ApplyFirst);

@@ -405,6 +405,7 @@ impl<S: StateStore> Store for TxnView<'_, S> {
             RowWrite::PutSplit(row) => {
                 (Some(self.overlay.admit_split(key, row)), Presence::Unknown)
             }
+            RowWrite::PutCopy(copy) => (Some(Row::Whole(copy.value.clone())), Presence::Unknown),
             RowWrite::Delete => (None, Presence::Unknown),
         };
         self.write_row(key, value, presence).map(drop)

@@ -16,6 +16,7 @@ use std::ops::{Bound, Range};
 
 use bytes::Bytes;
 use kernel_base::error::Result;
+use kernel_base::link::RowCopy;
 use kernel_base::scratch::{Scratch, ScratchFile, too_large};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -67,6 +68,8 @@ pub struct TableWrites {
     pub group: u32,
     pub count: usize,
     pub bytes: usize,
+    /// The table's writes must be staged, because some are links.
+    pub has_links: bool,
 }
 
 pub struct Buffer {
@@ -86,6 +89,7 @@ pub struct Buffer {
     spilled_to: usize,
     /// Write numbers in the runs that were rolled back, in ascending order.
     undone: Vec<Range<usize>>,
+    has_links: bool,
     limits: BufferLimits,
     /// Of the running statement.
     pub overtime: Overtime,
@@ -104,6 +108,7 @@ impl Buffer {
             runs: Vec::new(),
             spilled_to: 0,
             undone: Vec::new(),
+            has_links: false,
             limits,
             overtime: Overtime::default(),
         }
@@ -136,6 +141,7 @@ impl Buffer {
     /// True if the writes need a staged commit, because they are too many for one log entry.
     pub fn is_large(&self) -> bool {
         !self.runs.is_empty()
+            || self.has_links
             || self.bytes > self.limits.memory_bytes
             || self.rows.len() > self.limits.entry_writes
     }
@@ -265,6 +271,15 @@ impl Buffer {
             written: before,
         });
         self.next += 1;
+    }
+
+    /// As `write`, with a link in place of the value. The transaction is large from now on.
+    pub fn write_link(&mut self, key: Bytes, group: u32, copy: &RowCopy) {
+        self.has_links = true;
+        if let Some(table) = user_table_of(&key) {
+            self.tables.entry(table).or_default().has_links = true;
+        }
+        self.write(key, group, Some(copy.to_link()), copy.is_new);
     }
 
     /// Moves all writes from memory to a scratch file. After an error the buffer is unchanged.

@@ -68,7 +68,7 @@ pub(crate) fn audit_access(change: &mut Change<'_>, before: &Catalog, text: &str
         let statement = audit::without_password(text).into_owned();
         events.push((AuditEvent::AccessChanged, statement));
     }
-    // A read-only transaction refuses the change itself. One in a branch never reaches the trunk.
+    // A read-only transaction refuses the change itself. One in a branch is recorded at its merge.
     if change.is_read_only() || before.branch.is_some() || events.is_empty() {
         return Ok(());
     }

@@ -22,8 +22,12 @@ pub fn merged_rules(
     are_rights_old: bool,
 ) -> Result<RowRules> {
     let mut rules = table_rules(catalog, table)?;
-    rules.parents = Link::outgoing(catalog, table)?;
-    for link in Link::incoming(catalog, table)? {
+    rules.writer = writer;
+    rules.is_merged = true;
+    // `table` may lack an index that is built after its rows, and before the keys are checked.
+    let defined = catalog.table_by_oid(table.meta.oid).unwrap_or(table);
+    rules.parents = Link::outgoing(catalog, defined)?;
+    for link in Link::incoming(catalog, defined)? {
         // The actions ran in the branch. A child that the trunk has added must not vanish unseen.
         let key = ForeignKey {
             on_delete: ReferentialAction::NoAction,
@@ -32,7 +36,7 @@ pub fn merged_rules(
         };
         rules
             .children
-            .push(Arc::new(Link::new(&link.child.table, &key, table)?));
+            .push(Arc::new(Link::new(&link.child.table, &key, defined)?));
     }
     let (privilege, command) = match writer.command {
         _ if writer.role == 0 => return Ok(rules),

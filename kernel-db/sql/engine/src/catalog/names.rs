@@ -108,6 +108,28 @@ impl Object {
     }
 }
 
+impl super::Catalog {
+    /// The other objects that have one of the object's names, or a function's signature.
+    pub fn namesakes(&self, object: &Object) -> Vec<&Object> {
+        let mut found = Vec::new();
+        for (space, parent, name, _) in entries(object).into_iter().filter(|e| e.0.has_names()) {
+            let spaces: &[Space] = match space {
+                Space::Relation => &[Space::Relation, Space::Index, Space::Type],
+                Space::Index => &[Space::Relation, Space::Index],
+                Space::Type => &[Space::Relation, Space::Type],
+                _ => &[space],
+            };
+            let oids = spaces
+                .iter()
+                .flat_map(|space| self.names.named(*space, parent, &name));
+            found.extend(oids.filter_map(|oid| self.object(oid)));
+        }
+        let signature = |own: &Object| own.as_function().map(|def| def.arg_types());
+        found.retain(|other| other.oid() != object.oid() && signature(other) == signature(object));
+        found
+    }
+}
+
 fn entries(object: &Object) -> Vec<Entry> {
     let meta = object.meta();
     let named = |space, name: &str| (space, meta.parent, name.to_string(), meta.oid);

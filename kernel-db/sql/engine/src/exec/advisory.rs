@@ -97,6 +97,7 @@ pub fn call(name: &str, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> 
         }
         return Ok(Value::Bool(released));
     }
+    super::branch::note_advisory_lock(&key.key, key.slot, mode(shared), ctx)?;
     let granted = match name.contains("_xact_") {
         true => lock_for_transaction(key, shared, waits, ctx)?,
         false => ask(SessionCall::Lock { key, shared, waits }, ctx)?,

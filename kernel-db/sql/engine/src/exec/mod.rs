@@ -200,6 +200,13 @@ impl<'a> ExecCtx<'a> {
         self.state.catalog(self.committed)
     }
 
+    /// True if FOR UPDATE has nothing to wait for, and no branch records it.
+    #[inline]
+    fn may_skip_row_locks(&self) -> bool {
+        let property = kernel_base::transaction::Property::MayBeLocked;
+        self.committed.branch.is_none() && !self.store.has(property)
+    }
+
     /// True if the statement runs under the setting `dbos.as_of`.
     fn reads_past(&self) -> bool {
         self.time == Time::OfSession

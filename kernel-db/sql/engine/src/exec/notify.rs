@@ -88,7 +88,9 @@ pub fn send(args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
         ctx.state.stamps.into(),
         xxh3_64(&encoded),
     ];
-    (ctx.store).defer_notification(order.map(u64::to_be_bytes).as_flattened(), encoded)?;
+    let key = order.map(u64::to_be_bytes);
+    let space = kernel_base::branch::Space::Notifications;
+    (ctx.store).write_note(space, key.as_flattened(), encoded)?;
     Ok(Value::text(""))
 }
 

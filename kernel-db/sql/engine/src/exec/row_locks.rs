@@ -116,6 +116,7 @@ fn lock(query: &Query, rows: &[Candidate], ctx: &mut ExecCtx<'_>) -> Result<Vec<
                 places.push(place);
             }
         }
+        super::branch::note_row_locks(&keys, clause.lock.mode, ctx)?;
         let taken = ctx.store.lock_rows(&keys, clause.lock)?;
         for (place, taken) in places.into_iter().zip(taken) {
             locked[place] = taken;

@@ -119,7 +119,12 @@ pub fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {
 
 pub fn set_value(sequence: &Sequence, position: Position, ctx: &mut ExecCtx<'_>) -> Result<Value> {
     ctx.require_present("change a sequence")?;
-    super::branch::require_trunk(ctx.env, "set the value of a sequence")?;
+    let rules = ctx.committed.branch.as_ref();
+    if rules.is_some_and(|rules| rules.shared_sequences.contains(&sequence.meta.oid)) {
+        return Err(kernel_base::branch::refused(
+            "set the value of a sequence of the trunk",
+        ));
+    }
     let Sequence { name, min, max, .. } = sequence;
     if !(*min..=*max).contains(&position.last) {
         let value = position.last;

@@ -56,6 +56,11 @@ lookups! {
     MergeBranch "dbos_merge_branch" (Text) -> Int8,
     MergeBranchWith "dbos_merge_branch" (Text, Bool) -> Int8,
     DropBranch "dbos_drop_branch" (Text) -> Void,
+    CheckMerge "dbos_check_merge" (Text, Bool) -> Jsonb,
+    GuardBranch "dbos_guard_branch" (Text, Bool) -> Void,
+    TakeChanges "dbos_take_changes" (Text, Jsonb) -> Int8,
+    ReplaceBranch "dbos_replace_branch" (Text, Text) -> Int8,
+    SkipReads "dbos_skip_reads" () -> Bool,
     ReadDigest "dbos_read_digest" (Oid, Bytea) -> Int8,
     NextVal "nextval" (Regclass) -> Int8,
     CurrVal "currval" (Regclass) -> Int8,
@@ -117,10 +122,16 @@ impl Lookup {
         )
     }
 
-    pub fn ends_branch(self) -> bool {
+    pub fn changes_branch(self) -> bool {
         matches!(
             self,
-            Self::MergeBranch | Self::MergeBranchWith | Self::DropBranch
+            Self::MergeBranch
+                | Self::MergeBranchWith
+                | Self::DropBranch
+                | Self::CheckMerge
+                | Self::GuardBranch
+                | Self::TakeChanges
+                | Self::ReplaceBranch
         )
     }
 

@@ -441,7 +441,7 @@ impl<'a> Found<'a> {
                 self.writes = true;
                 self.key_site(&args[0]);
             }
-            _ if lookup.ends_branch() => {
+            _ if lookup.changes_branch() => {
                 self.writes = true;
                 self.sites.push(Site::Computed);
                 Flag::DYNAMIC.note();

@@ -43,6 +43,8 @@ pub struct RowRules {
     pub payer: Option<Arc<crate::catalog::Role>>,
     /// Whose rights allow the statement. A branch stores it with each row.
     pub writer: kernel_base::branch::Writer,
+    /// The rows come from another branch, and keep the command of `writer`.
+    pub is_merged: bool,
 }
 
 /// What row-level security requires of the rows that a statement writes.
@@ -79,6 +81,7 @@ impl RowRules {
             types: table.types(),
             payer: None,
             writer: Default::default(),
+            is_merged: false,
             checks: Vec::new(),
             computed: Vec::new(),
             generated: Vec::new(),

@@ -1,5 +1,6 @@
 //! The functions that create, merge, drop and inspect branches.
 
+mod definitions;
 mod relations;
 
 use serde_json::Value as Json;
@@ -9,6 +10,7 @@ use kernel_base::branch::Branch;
 use kernel_base::branch::reads::TableReads;
 use kernel_base::branch::registry::Record;
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::StoreMode;
 use kernel_sql_engine::catalog::{denied, oid};
 use kernel_sql_engine::cluster::{NewBranch, cluster};
 use kernel_sql_engine::exec::{ExecCtx, branch};
@@ -24,17 +26,36 @@ const LIFETIME_MAX_S: i64 = 90 * DAY_S;
 /// None for any other function. No argument is NULL.
 pub(crate) fn call(lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Option<Value>> {
     let name = args.first().and_then(Value::as_str).unwrap_or_default();
+    let flag = args.get(1) == Some(&Value::Bool(true));
     Ok(Some(match lookup {
         Lookup::CreateBranch | Lookup::CreateBranchWith => {
             ctx.require_read_write("create a branch")?;
             let new = new_branch(name, args.get(1), ctx)?;
             Value::Int8(cluster(ctx)?.create_branch(new)?.cast_signed())
         }
-        Lookup::MergeBranch | Lookup::MergeBranchWith => Value::Int8(branch::merge(
-            name,
-            args.get(1) == Some(&Value::Bool(true)),
-            ctx,
-        )?),
+        Lookup::MergeBranch | Lookup::MergeBranchWith => {
+            Value::Int8(branch::merge(name, flag, ctx)?)
+        }
+        Lookup::CheckMerge => {
+            let conflicts = branch::check(name, flag, ctx)?;
+            Value::Jsonb(kernel_sql_types::json::canonical(&conflicts)?.into())
+        }
+        Lookup::GuardBranch => branch::guard(name, flag, ctx).map(|()| Value::text(""))?,
+        Lookup::TakeChanges => {
+            let choices = match &args[1] {
+                Value::Jsonb(text) => text,
+                _ => "",
+            };
+            Value::Int8(branch::take_changes(name, choices, ctx)?)
+        }
+        Lookup::ReplaceBranch => {
+            let successor = args[1].as_str().unwrap_or_default();
+            Value::Int8(branch::replace(name, successor, ctx)?.cast_signed())
+        }
+        Lookup::SkipReads => {
+            ctx.store.set(StoreMode::SkipReads);
+            Value::Bool(true)
+        }
         Lookup::DropBranch => branch::discard(name, ctx).map(|()| Value::text(""))?,
         Lookup::ReadDigest => read_digest(args, ctx)?.map_or(Value::Null, Value::Int8),
         _ => return Ok(None),
@@ -121,5 +142,6 @@ fn read_digest(args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Option<i64>> {
         TableReads::from_bytes(spans)?,
         crate::provenance::snapshot(ctx)?,
     );
+    ctx.env.budget.earn_time();
     branch::digest(&table, &reads, &mut *store, &mut ctx.env.budget)
 }

@@ -1,21 +1,23 @@
-//! `dbos_branch_tables`, `dbos_branch_diff`, `dbos_branch_schema_changes` and `dbos_branch_reads`.
+//! The functions that list what a branch has changed or read, and its conflicts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kernel_base::branch::reads::TableReads;
-use kernel_base::branch::registry::Record;
-use kernel_base::branch::{BranchStore, Mode, refused};
+use super::definitions::differences;
+use kernel_base::branch::reads::{Span, TableReads};
+use kernel_base::branch::registry::{HOME, Record};
+use kernel_base::branch::{BranchStore, Mode, Pages, Space, refused};
 use kernel_base::error::{Error, Result};
+use kernel_base::notifications::Notification;
 use kernel_base::transaction::Store;
 use kernel_sql_engine::catalog::{CaptureLevel, Catalog, Table, oid};
 use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::branch::{self, Base, Diff, OwnObjects};
-use kernel_sql_engine::exec::{ExecCtx, row_bytes};
+use kernel_sql_engine::exec::{ExecCtx, keys, row_bytes};
 use kernel_sql_engine::functions::set::{Resolver, Rows, SetFunction};
 use kernel_sql_types::DataType::{self, Bool, Bytea, Int8, Jsonb, Oid, Text};
 use kernel_sql_types::quote::qualified;
-use kernel_sql_types::{Value, array, codec};
+use kernel_sql_types::{Value, array, codec, text};
 
 type Source = fn(&SetFunction, &[Value], &mut ExecCtx<'_>) -> Result<Rows>;
 
@@ -37,14 +39,51 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
             ("old_row", Jsonb),
             ("new_row", Jsonb),
         ];
-        function("dbos_branch_diff", (&[Text, Oid], given), &columns, diff)
+        let args = [Text, Oid, Bool];
+        function(
+            "dbos_branch_diff",
+            (&args[..given.len().clamp(2, 3)], given),
+            &columns,
+            diff,
+        )
     }),
     ("dbos_branch_schema_changes", |given| {
+        let columns = [
+            ("object", Text),
+            ("action", Text),
+            ("differences", Text.array_of()),
+        ];
         function(
             "dbos_branch_schema_changes",
             (&[Text], given),
-            &[("object", Text)],
+            &columns,
             schema_changes,
+        )
+    }),
+    ("dbos_branch_notifications", |given| {
+        let columns = [("channel", Text), ("payload", Text)];
+        function(
+            "dbos_branch_notifications",
+            (&[Text], given),
+            &columns,
+            notifications,
+        )
+    }),
+    ("dbos_branch_conflicts", |given| {
+        let columns = [
+            ("database_name", Text),
+            ("table_name", Text),
+            ("key", Jsonb),
+            ("reason", Text),
+            ("base_row", Jsonb),
+            ("branch_row", Jsonb),
+            ("trunk_row", Jsonb),
+        ];
+        function(
+            "dbos_branch_conflicts",
+            (&[Text], given),
+            &columns,
+            conflicts,
         )
     }),
     ("dbos_branch_reads", |given| {
@@ -54,6 +93,7 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
             ("spans", Bytea),
             ("digest", Int8),
             ("key_start", Int8.array_of()),
+            ("key_prefix", Text.array_of()),
         ];
         function("dbos_branch_reads", (&[Text], given), &columns, reads)
     }),
@@ -133,7 +173,7 @@ fn tables(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows
     )?;
     let row = |table: &Arc<Table>| {
         vec![
-            branch::database_of(&catalog, table).1.into(),
+            branch::database_of(&catalog, table.meta.parent).1.into(),
             qualified(&table.schema, &table.name).into(),
             Value::Oid(oid::table(table)),
             Value::Bool(opened.base.rules.modes.of(table.id) != Mode::Plain),
@@ -150,6 +190,8 @@ fn diff(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> 
     let table = table
         .ok_or_else(|| Error::new(sqlstate::UNDEFINED_TABLE, "the branch has no such table"))?;
     let (mut diff, mut store) = (opened.diff(&catalog, table, ctx)?, opened.store);
+    diff.has_rows = args.get(2) != Some(&Value::Bool(false));
+    ctx.env.budget.earn_time();
     if table
         .capture
         .as_ref()
@@ -173,12 +215,64 @@ fn diff(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> 
 
 fn schema_changes(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
     let opened = Opened::new(&args[0], ctx)?;
-    let changes = opened.base.schema_changes(&opened.own).into_iter();
-    Ok(listed(changes.map(|object| vec![object.into()]).collect()))
+    let mut rows = Vec::new();
+    let objects = opened.base.lasting(opened.own.clone());
+    if objects.is_empty() {
+        return Ok(listed(rows));
+    }
+    let catalog = opened.catalog(ctx);
+    for (oid, new) in &objects {
+        let old = opened.base.then.object(*oid);
+        let (object, action) = match (old, new) {
+            (None, Some(new)) => (new, "created"),
+            (Some(_), Some(new)) => (new, "changed"),
+            (Some(old), None) => (old, "dropped"),
+            (None, None) => continue,
+        };
+        let lines = differences(&catalog, old, new.as_ref())?;
+        rows.push(vec![
+            format!("{} {}", object.kind(), object.name()).into(),
+            action.into(),
+            array::value(Text, lines.into_iter().map(Value::from).collect())?,
+        ]);
+    }
+    Ok(listed(rows))
+}
+
+/// Any role may listen on any channel of its database.
+fn notifications(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+    let mut opened = Opened::new(&args[0], ctx)?;
+    let database = ctx.env.context.as_ref().map_or(0, |own| own.database_id);
+    let bounds = (opened.record.branch.services_lane()).bounds(Space::Notifications, None);
+    let mut rows = Vec::new();
+    for (_, note) in Pages::new(bounds, HOME).collect(&mut *opened.store)? {
+        let sent = Notification::from_bytes(&note)?;
+        let payload = (sent.database_id == database).then_some(sent.payload);
+        rows.push(vec![sent.channel.into(), payload.into()]);
+    }
+    Ok(listed(rows))
+}
+
+fn conflicts(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+    let mut opened = Opened::new(&args[0], ctx)?;
+    let found = branch::conflicts(opened.record, &mut *opened.store, ctx)?;
+    let row = |conflict: branch::Conflict| {
+        let key = conflict
+            .key
+            .map_or(Value::Null, |key| Value::Jsonb(key.into()));
+        let names = [
+            conflict.database.into(),
+            conflict.table.into(),
+            key,
+            conflict.reason.into(),
+        ];
+        names.into_iter().chain(conflict.rows).collect()
+    };
+    Ok(listed(found.into_iter().map(row).collect()))
 }
 
 /// A user's table has one row, with the digest of what the branch shows in the spans now. A service's
-/// table has a row for each start of a key.
+/// table has a row for each span that no client has reported.
 fn reads(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
     super::require_superuser(ctx)?;
     let own = match branch::branch_of(ctx.env) {
@@ -186,6 +280,7 @@ fn reads(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows>
         None => Opened::new(&args[0], ctx)?.record.branch,
     };
     let unstored = cluster(ctx)?.unstored_reads(own)?;
+    ctx.env.budget.earn_time();
     let mut opened = Opened::new(&args[0], ctx)?;
     let (catalog, modes, mut rows) = (opened.catalog(ctx), &opened.base.rules.modes, Vec::new());
     for mut reads in branch::reads_of(&opened.record, unstored, &mut *opened.store)? {
@@ -198,9 +293,14 @@ fn reads(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows>
             Value::Oid(oid::table(table)),
         ];
         if modes.of(table.id) != Mode::Plain {
-            for start in key_starts(table, &reads) {
+            let spans = reads.spans.iter().filter(|span| span.is_of_rows());
+            let keys = spans
+                .filter(|_| !reads.is_reported)
+                .map(|span| key_values(table, span));
+            for (start, prefix) in keys.collect::<BTreeSet<_>>() {
                 let start = array::value(Int8, start.into_iter().map(Value::Int8).collect())?;
-                rows.push([&names[..], &[Value::Null, Value::Null, start]].concat());
+                let prefix = array::value(Text, prefix.into_iter().map(Value::from).collect())?;
+                rows.push([&names[..], &[Value::Null, Value::Null, start, prefix]].concat());
             }
             continue;
         }
@@ -213,7 +313,12 @@ fn reads(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows>
         rows.push(
             [
                 &names[..],
-                &[Value::Bytea(reads.to_bytes()), digest, Value::Null],
+                &[
+                    Value::Bytea(reads.to_bytes()),
+                    digest,
+                    Value::Null,
+                    Value::Null,
+                ],
             ]
             .concat(),
         );
@@ -221,22 +326,26 @@ fn reads(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows>
     Ok(listed(rows))
 }
 
-/// The first two integer columns of the primary key at which the spans begin, as far as they have them.
-fn key_starts(table: &Table, reads: &TableReads) -> BTreeSet<Vec<i64>> {
-    let start = |mut rest: &[u8]| {
-        let types = table
-            .primary_key
-            .iter()
-            .take(2)
-            .map(|at| table.columns[*at].data_type);
-        types
-            .map_while(|of| {
-                codec::key::decode_value(&mut rest, of, false)
-                    .ok()?
-                    .as_int()
-            })
-            .collect()
-    };
-    let spans = reads.spans.iter().filter(|span| span.is_of_rows());
-    spans.map(|span| start(&span.from[2..])).collect()
+/// The first two integer columns of the primary key at which a span begins, as far as it has them,
+/// and as text the leading columns that all its keys share.
+fn key_values(table: &Table, span: &Span) -> (Vec<i64>, Vec<String>) {
+    let mut rest = &span.from[2..];
+    let mut start = Vec::new();
+    let mut prefix = Vec::new();
+    for (position, at) in table.primary_key.iter().enumerate() {
+        let Ok(value) = codec::key::decode_value(&mut rest, table.columns[*at].data_type, false)
+        else {
+            break;
+        };
+        start.extend(
+            value
+                .as_int()
+                .filter(|_| position < 2 && start.len() == position),
+        );
+        let decoded = &span.from[..span.from.len() - rest.len()];
+        if span.to.is_empty() || span.to <= keys::end_of(decoded) {
+            prefix.extend(text::to_text(&value).map(|text| text.to_string()));
+        }
+    }
+    (start, prefix)
 }

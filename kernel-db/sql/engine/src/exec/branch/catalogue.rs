@@ -143,17 +143,18 @@ impl Base {
         Some(object)
     }
 
-    /// The lasting objects that the branch has created, changed or dropped, as in `table t`.
-    pub fn schema_changes(&self, own: &OwnObjects) -> Vec<String> {
+    /// The objects without the temporary ones.
+    pub fn lasting(&self, mut own: OwnObjects) -> OwnObjects {
         let mut both = Catalog::clone(&self.then);
         own.values()
             .flatten()
             .for_each(|object| both.install(object.clone()));
-        let objects = own.keys().filter_map(|oid| both.object(*oid));
-        let lasting = objects.filter(|object| !is_temporary(&both, object));
-        lasting
-            .map(|object| format!("{} {}", object.kind(), object.name()))
-            .collect()
+        let is_lasting = |oid: &u32| {
+            both.object(*oid)
+                .is_some_and(|own| !is_temporary(&both, own))
+        };
+        own.retain(|oid, _| is_lasting(oid));
+        own
     }
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::{Base, handle_for, is_same_row, key_json, row_json};
 use crate::catalog::{Catalog, Privileges, Table, denied};
-use crate::exec::{ExecCtx, SystemTables, capture, policies};
+use crate::exec::{ExecCtx, SystemTables, capture, cost, policies};
 use crate::plan::Expr;
 use crate::{Value, bind, codec};
 use kernel_base::branch::{Branch, BranchStore, Change, Changes, Space, table_of, trunk_key};
@@ -59,6 +59,8 @@ pub struct Diff {
     table: Arc<Table>,
     guard: Option<Arc<Expr>>,
     changes: Changes,
+    /// False leaves the old and the new row NULL.
+    pub has_rows: bool,
 }
 
 impl Diff {
@@ -85,6 +87,7 @@ impl Diff {
             base,
             catalog,
             table,
+            has_rows: true,
         })
     }
 
@@ -108,7 +111,7 @@ impl Diff {
     }
 
     fn row(&self, change: &Change, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Value>>> {
-        ctx.step()?;
+        ctx.steps(1 + cost::of_row(change.row.as_ref().map_or(0, Bytes::len)))?;
         let table = &self.table;
         if is_same_row(table, change.base.as_ref(), change.row.as_ref())? {
             return Ok(None);
@@ -127,8 +130,8 @@ impl Diff {
         Ok(Some(vec![
             action.into(),
             Value::Jsonb(key_json(table, row)?.into()),
-            row_json(table, old.as_deref())?,
-            row_json(table, new.as_deref())?,
+            row_json(table, old.as_deref().filter(|_| self.has_rows))?,
+            row_json(table, new.as_deref().filter(|_| self.has_rows))?,
         ]))
     }
 

@@ -7,14 +7,16 @@
 use std::sync::Arc;
 
 use super::diff::written_ids;
-use super::{Base, handle_for};
+use super::{Base, handle_for, hide_personal_keys};
 use crate::bind;
 use crate::catalog::{Catalog, Table};
 use crate::exec::ExecCtx;
 use crate::exec::entries;
 use kernel_base::branch::reads::TableReads;
 use kernel_base::branch::registry::HOME;
-use kernel_base::branch::{Branch, BranchStore, Changes, Lane, Pages, Space, row_of, trunk_key};
+use kernel_base::branch::{
+    Branch, BranchStore, Changes, Lane, LockKind, Pages, Space, row_of, trunk_key,
+};
 use kernel_base::error::Result;
 use kernel_base::transaction::{Purpose, Store, TxnEnv};
 
@@ -46,17 +48,15 @@ pub fn repair_delta(
             )?;
         }
     }
-    for id in written_ids(branch, Space::Reads, store)? {
-        if catalog
-            .table_by_id(id)
-            .is_none_or(|table| table.personal.is_some())
-        {
-            store.put(
-                &TableReads::key(branch, id),
-                TableReads::whole(id).to_bytes(),
-                HOME,
-            )?;
+    let stored = Pages::new(branch.services_lane().bounds(Space::Reads, None), HOME);
+    for (key, row) in stored.collect(store)? {
+        let mut reads = TableReads::from_bytes(&row)?;
+        hide_personal_keys(catalog, &mut reads);
+        // The table of a locked row may have been marked since.
+        if LockKind::of(&reads) == Some(LockKind::Rows) {
+            reads.widen();
         }
+        store.put(&key, reads.to_bytes(), HOME)?;
     }
     Ok(())
 }

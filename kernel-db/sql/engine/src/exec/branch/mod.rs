@@ -7,6 +7,7 @@
 mod catalogue;
 mod diff;
 mod erased;
+mod exclusion;
 mod merge;
 mod names;
 mod reads;
@@ -16,18 +17,19 @@ use std::sync::Arc;
 
 use super::writer::{self, RowWriter};
 use super::{ExecCtx, capture};
-use crate::catalog::{Actor, Catalog, NameScope, Table, denied};
+use crate::catalog::{Actor, Catalog, Meta, NameScope, Table, denied};
 use crate::{Value, bind, json};
 pub use catalogue::{Base, OwnObjects, is_temporary, own_objects};
 pub use diff::{Diff, changed_tables};
 pub use erased::repair_delta;
+pub use exclusion::{note_advisory_lock, note_row_locks, note_table_lock};
 use kernel_base::branch::reads::ReadLog;
 use kernel_base::branch::registry::Record;
-use kernel_base::branch::{Branch, BranchStore, Command, Writer, ended, refused};
+use kernel_base::branch::{Branch, BranchStore, Command, REPORTS_READS, Writer, ended, refused};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{LeaseAsk, Slot, Store, TxnEnv};
-pub use merge::{discard, merge};
-pub use reads::{digest, reads_of};
+pub use merge::{Conflict, check, conflicts, discard, guard, merge, replace, take_changes};
+pub use reads::{digest, hide_personal_keys, reads_of};
 pub use rules::Rules;
 
 /// The branch of a transaction. None on the trunk.
@@ -59,7 +61,10 @@ pub(crate) fn enter<'a>(
         return Err(Error::internal(message));
     };
     let log = ReadLog::find(branch).ok_or_else(ended)?;
-    Ok(BranchStore::new(trunk, branch, &rules.modes, partition as Slot).with_log(log))
+    let reports_reads =
+        (env.context.as_ref()).is_some_and(|own| own.setting(REPORTS_READS).is_some());
+    let store = BranchStore::new(trunk, branch, &rules.modes, partition as Slot);
+    Ok(store.with_log(log, reports_reads))
 }
 
 /// Ends a run in a branch. `failure` is the run's error, if it has one.
@@ -106,17 +111,24 @@ pub fn require_owner(catalog: &Catalog, role: u32, record: &Record) -> Result<()
     )
 }
 
-/// The oid and the name of a table's database.
-pub fn database_of<'c>(catalog: &'c Catalog, table: &Table) -> (u32, &'c str) {
-    let schema = catalog.object(table.meta.parent);
-    let database = schema.and_then(|schema| catalog.object(schema.meta().parent));
+/// The oid and the name of the database that holds the schema `parent`, or that is `parent`.
+pub fn database_of(catalog: &Catalog, parent: u32) -> (u32, &str) {
+    let mut above = std::iter::successors(catalog.object(parent), |own| {
+        catalog.object(own.meta().parent)
+    });
+    let database = above.find(|object| object.as_database().is_some());
     database.map_or((0, ""), |database| (database.oid(), database.name()))
 }
 
 /// A handle with which `role` works in the table's database.
 fn handle_for(catalog: &Arc<Catalog>, table: &Table, role: u32) -> Arc<Catalog> {
+    handle_in(catalog, &table.meta, role)
+}
+
+/// As `handle_for`, for any object of a schema.
+fn handle_in(catalog: &Arc<Catalog>, object: &Meta, role: u32) -> Arc<Catalog> {
     catalog.scoped(&Arc::new(NameScope {
-        database: database_of(catalog, table).0,
+        database: database_of(catalog, object.parent).0,
         actor: Actor::definer(role),
         ..NameScope::default()
     }))

@@ -2,11 +2,11 @@
 
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::catalog::Table;
+use crate::catalog::{Catalog, Table};
 use crate::exec::keys;
-use kernel_base::branch::Pages;
 use kernel_base::branch::reads::{Span, TableReads, Unstored};
 use kernel_base::branch::registry::Record;
+use kernel_base::branch::{LockKind, Pages};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Slot, Store};
 
@@ -24,6 +24,14 @@ pub fn reads_of(
         Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .hint("check the nodes, or merge without the check of its reads")
     })
+}
+
+/// A span may hold a personal value, which no erasure could find there.
+pub fn hide_personal_keys(catalog: &Catalog, reads: &mut TableReads) {
+    let table = catalog.table_by_id(reads.table);
+    if LockKind::of(reads).is_none() && table.is_none_or(|table| table.personal.is_some()) {
+        reads.widen();
+    }
 }
 
 /// True if the table still has the indexes that were read.

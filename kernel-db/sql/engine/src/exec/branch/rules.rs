@@ -4,7 +4,7 @@
 //! its schema. Each row has the name of an object, a rule, and perhaps a function of that schema.
 //! `docs/internals/branches.md` lists the rules. A later row overrides an earlier one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::Value;
@@ -27,7 +27,16 @@ pub struct Rules {
     /// By storage id: the oid of the function that the merge calls for each changed row.
     pub(super) finishers: BTreeMap<u32, u32>,
     /// By the oid of a function: its definition in a branch.
-    pub(super) substitutes: BTreeMap<u32, Object>,
+    pub substitutes: BTreeMap<u32, Object>,
+    /// By the storage id of a table whose rows are locks: the oid of the function that looks for a
+    /// holder on the trunk.
+    pub(super) lock_checks: BTreeMap<u32, u32>,
+    /// The storage ids of the tables whose reads no merge compares.
+    pub(super) unvalidated: BTreeSet<u32>,
+    /// The oids of the functions that each merge calls at its end.
+    pub(super) recorders: Vec<u32>,
+    /// The oids of the base's sequences. The trunk and all branches share their values.
+    pub shared_sequences: BTreeSet<u32>,
 }
 
 impl Rules {
@@ -35,6 +44,8 @@ impl Rules {
         let mut rules = Self::default();
         let audit = (Mode::Live, qualified(&AUDIT.schema, &AUDIT.name));
         rules.modes.0.insert(AUDIT.id, audit);
+        let sequences = catalog.objects().filter_map(Object::as_sequence);
+        rules.shared_sequences = sequences.map(|sequence| sequence.meta.oid).collect();
         for database in catalog.databases().map(|database| database.meta.oid) {
             let catalog = catalog.scoped(&Arc::new(NameScope {
                 database,
@@ -52,6 +63,13 @@ impl Rules {
             }
         }
         Ok(rules)
+    }
+
+    /// True if a merge does something with the table's rows in the delta.
+    pub(super) fn counts(&self, id: u32) -> bool {
+        self.modes.of(id).is_merged()
+            || self.finishers.contains_key(&id)
+            || self.lock_checks.contains_key(&id)
     }
 
     /// An object that does not exist belongs to a service that is not installed.
@@ -76,6 +94,13 @@ impl Rules {
                 (Object::Table(table), "finish") => {
                     self.finishers.insert(table.id, function()?.meta.oid);
                 }
+                (Object::Table(table), "lock") => {
+                    self.lock_checks.insert(table.id, function()?.meta.oid);
+                }
+                (Object::Table(table), "unvalidated") => {
+                    self.unvalidated.insert(table.id);
+                }
+                (Object::Table(_), "record") => self.recorders.push(function()?.meta.oid),
                 (Object::Table(table), mode) => {
                     let name = qualified(&table.schema, &table.name);
                     self.modes

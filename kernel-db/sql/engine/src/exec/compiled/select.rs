@@ -13,7 +13,6 @@ use crate::exec::{ExecCtx, Frame, capture, limit, query, row_bytes, rows_call, s
 use crate::plan::{Access, Expr, JoinKind, Query, QueryBody, RowsCall, RowsFunction, Source, Step};
 use crate::{DataType, Value, codec};
 use kernel_base::error::Result;
-use kernel_base::transaction::Property;
 
 pub(super) struct Select {
     /// Conditions that read no row.
@@ -161,7 +160,7 @@ pub(super) fn general_rows(
 impl Select {
     #[inline]
     pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
-        ctx.is_overlay && !(self.locks_rows && ctx.store.has(Property::MayBeLocked))
+        ctx.is_overlay && (!self.locks_rows || ctx.may_skip_row_locks())
     }
 
     pub fn run(

@@ -18,7 +18,7 @@ use crate::exec::{ExecCtx, Frame, capture, keys, limit, scan};
 use crate::plan::{self, Access, Expr, JoinKind, KeyPart, RowRules, Source, Step};
 use crate::{DataType, Value, codec};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Property, RowLock};
+use kernel_base::transaction::RowLock;
 
 pub(super) struct Update {
     pub search: Search,
@@ -162,7 +162,7 @@ impl Search {
         match &self.path {
             Path::Planned => true,
             Path::Counted(counted) if counted.locks_rows => {
-                ctx.is_overlay && !ctx.store.has(Property::MayBeLocked)
+                ctx.is_overlay && ctx.may_skip_row_locks()
             }
             Path::Counted(_) | Path::Window(_) => ctx.is_overlay,
         }

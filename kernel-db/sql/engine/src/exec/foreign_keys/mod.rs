@@ -26,7 +26,7 @@ use super::write::WRITE_LOCK;
 use super::writer::{self, RowWriter};
 use super::{ExecCtx, Frame, keys, triggers, violations};
 use crate::cast::{self, CastContext};
-use crate::catalog::ReferentialAction;
+use crate::catalog::{ReferentialAction, Table};
 use crate::plan::{Link, RowRules, Side};
 use crate::{Value, bind, codec, text};
 pub use deferred::{Deferred, check_deferred, set_constraints};
@@ -152,6 +152,34 @@ pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// As [`fire`] for keys without actions, but it defers nothing and returns every violation, each
+/// with the table that was written.
+pub(super) fn violations(first: usize, ctx: &mut ExecCtx<'_>) -> Result<Vec<(Arc<Table>, Error)>> {
+    let mut found = Vec::new();
+    for Event { link, key, cause } in ctx.events.split_off(first) {
+        let removed = !matches!(cause, Cause::ChildWritten);
+        let table = Arc::clone(if removed {
+            &link.parent.table
+        } else {
+            &link.child.table
+        });
+        let keys = vec![key];
+        match (Checks {
+            link,
+            removed,
+            keys,
+        })
+        .run(ctx)
+        {
+            Err(error) if error.sqlstate() == sqlstate::FOREIGN_KEY_VIOLATION => {
+                found.push((table, error));
+            }
+            result => result?,
+        }
+    }
+    Ok(found)
 }
 
 /// The state of one call of [`fire`].

@@ -16,6 +16,7 @@ use crate::catalog::{COUNTER_TABLE_ID, FunctionDef, Procedure, Returned};
 use crate::codec::value::{length_max, put_all, put_bytes, put_len};
 use crate::exec::arena::Pooled;
 use crate::exec::{ExecCtx, capture, eval};
+use kernel_base::branch::Space;
 use kernel_base::error::{Class, Result};
 use kernel_base::heartbeats::Heartbeats;
 use kernel_base::journal::Entry;
@@ -307,7 +308,10 @@ impl Store for Recorder<'_> {
         match mode {
             // The tape holds whole rows.
             StoreMode::AcceptHeads(_) => {}
-            StoreMode::ReadNewest(_) | StoreMode::WriteAs(_) | StoreMode::KeepLeases { .. } => {
+            StoreMode::ReadNewest(_)
+            | StoreMode::WriteAs(_)
+            | StoreMode::SkipReads
+            | StoreMode::KeepLeases { .. } => {
                 self.inner.set(mode);
             }
         }
@@ -372,7 +376,7 @@ impl Store for Recorder<'_> {
     }
 
     fn write(&mut self, key: &[u8], slot: Option<Slot>, write: RowWrite) -> Result<()> {
-        if let RowWrite::PutSplit(_) = &write {
+        if let RowWrite::PutSplit(_) | RowWrite::PutCopy(_) = &write {
             self.reach(key);
         } else if let RowWrite::Put(value) | RowWrite::PutNew(value) = &write {
             self.reach(key);
@@ -400,8 +404,8 @@ impl Store for Recorder<'_> {
         self.inner.drop_range(from, to, dropped)
     }
 
-    fn defer_notification(&mut self, order: &[u8], encoded: Bytes) -> Result<()> {
-        let result = self.inner.defer_notification(order, encoded);
+    fn write_note(&mut self, space: Space, key: &[u8], value: Bytes) -> Result<()> {
+        let result = self.inner.write_note(space, key, value);
         self.checked(result)
     }
 

@@ -1,5 +1,7 @@
 //! Writes many rows before their index entries, so that one request checks many unique keys.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::{KeyState, RowWriter, check_row, row_value, updated};
@@ -9,14 +11,20 @@ use crate::exec::entries::{self, Entry};
 use crate::exec::write::{WRITE_LOCK, lock_of};
 use crate::exec::{ExecCtx, keys};
 use kernel_base::branch::Command;
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
+use kernel_base::link::RowCopy;
 use kernel_base::transaction::{Purpose, RowWrite, SlotKey};
 
 /// A row before and after a merge. None where there is no row.
 pub struct RowChange {
     pub old: Option<Vec<Value>>,
     pub new: Option<Vec<Value>>,
+    /// The key of a locked row that begins with the stored form of `new`, and that form.
+    pub source: Option<(Bytes, Bytes)>,
 }
+
+/// Gets a row that breaks a constraint. The writes go on if it returns no error.
+type Violated<'v> = &'v mut dyn FnMut(&[Value], Error) -> Result<()>;
 
 impl<'r> RowWriter<'r> {
     /// Stores checked and encoded rows, and then their entries. False if a key is taken.
@@ -61,7 +69,7 @@ impl<'r> RowWriter<'r> {
     ) -> Result<()> {
         let mut gone = Vec::new();
         let mut locks = Vec::new();
-        for RowChange { old, new } in changes {
+        for RowChange { old, new, .. } in changes {
             let Some(old) = old else { continue };
             ctx.step()?;
             let entries = self.entries_only_of(old, new.as_deref(), ctx)?;
@@ -89,19 +97,31 @@ impl<'r> RowWriter<'r> {
     pub(in crate::exec) fn put_merged(
         self,
         changes: &[RowChange],
+        violated: Violated<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
         let table = &self.rules.table;
         let mut added = Vec::new();
         let mut sources = Vec::new();
-        for RowChange { old, new } in changes {
+        for RowChange { old, new, source } in changes {
             let Some(new) = new else { continue };
             let old = old.as_deref();
-            check_row(self.rules, new, ctx)?;
+            check_row(self.rules, new, ctx).or_else(|error| violated(new, error))?;
             let state = old.map_or(KeyState::Free, |old| updated(old, new));
             let key = keys::pooled_row_key(table, new);
             let slot = keys::slot_of(table, new);
-            self.store_row(&key, slot, row_value(table, new)?, state, ctx)?;
+            if let Some((source, value)) = source.clone() {
+                self.admit(value.len(), state, ctx)?;
+                let is_new = old.is_none();
+                let copy = RowCopy {
+                    value,
+                    source,
+                    is_new,
+                };
+                ctx.write(&key, slot, RowWrite::PutCopy(Arc::new(copy)))?;
+            } else {
+                self.store_row(&key, slot, row_value(table, new)?, state, ctx)?;
+            }
             self.report(old, Some(new), ctx)?;
             for (index, entry) in self.entries_only_of(new, old, ctx)? {
                 added.push(entry);
@@ -111,7 +131,10 @@ impl<'r> RowWriter<'r> {
         entries::expect_entries(&added, ctx)?;
         for (entry, (index, row)) in added.into_iter().zip(sources) {
             if entry.rival(ctx.store)?.is_some() {
-                return Err(entries::unique_key(self.rules, index, row, ctx)?.already_exists());
+                violated(
+                    row,
+                    entries::unique_key(self.rules, index, row, ctx)?.already_exists(),
+                )?;
             }
             entry.put(ctx)?;
         }

@@ -107,6 +107,7 @@ impl<'r> RowWriter<'r> {
             changes_key: _,
             interleaves_search: _,
             writer: _,
+            is_merged: _,
         } = self.rules;
         let has_hard_policies = policies.as_ref().is_some_and(|policies| {
             !policies.updated.is_empty()
@@ -257,20 +258,27 @@ impl<'r> RowWriter<'r> {
         state: KeyState,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<bool> {
-        ctx.steps(1 + cost::of_row(value.len()))?;
-        if let KeyState::Updated { old_size, new_size } = state {
-            space::admit_update(self.rules, old_size, new_size, ctx)?;
-            self.sign(Command::Update, ctx);
-        } else {
-            space::admit_insert(self.rules, value.len() as u64, ctx)?;
-            self.sign(Command::Insert, ctx);
-        }
+        self.admit(value.len(), state, ctx)?;
         let write = match state {
             KeyState::Unchecked => return ctx.insert(key, value, slot),
             KeyState::Free => RowWrite::PutNew(value),
             KeyState::Irrelevant | KeyState::Updated { .. } => RowWrite::Put(value),
         };
         ctx.write(key, slot, write).map(|()| true)
+    }
+
+    /// Pays for a row of so many bytes, and signs it.
+    #[inline(always)]
+    fn admit(self, length: usize, state: KeyState, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        ctx.steps(1 + cost::of_row(length))?;
+        if let KeyState::Updated { old_size, new_size } = state {
+            space::admit_update(self.rules, old_size, new_size, ctx)?;
+            self.sign(Command::Update, ctx);
+        } else {
+            space::admit_insert(self.rules, length as u64, ctx)?;
+            self.sign(Command::Insert, ctx);
+        }
+        Ok(())
     }
 
     /// As `store_row`, for a key whose old row is irrelevant.
@@ -281,9 +289,7 @@ impl<'r> RowWriter<'r> {
         row: SplitRow,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
-        ctx.steps(1 + cost::of_row(row.length()))?;
-        space::admit_insert(self.rules, row.length() as u64, ctx)?;
-        self.sign(Command::Insert, ctx);
+        self.admit(row.length(), KeyState::Irrelevant, ctx)?;
         ctx.write(key, slot, RowWrite::PutSplit(Arc::new(row)))
     }
 
@@ -302,7 +308,7 @@ impl<'r> RowWriter<'r> {
             return;
         }
         let writer = match self.rules.writer {
-            writer if writer.command == Command::Truncate => writer,
+            writer if writer.command == Command::Truncate || self.rules.is_merged => writer,
             writer => Writer { command, ..writer },
         };
         ctx.store.set(StoreMode::WriteAs(writer));

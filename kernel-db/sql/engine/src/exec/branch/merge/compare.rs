@@ -1,188 +1,145 @@
-//! Finds the conflicts: compares the trunk with the base where the branch has written or read.
+//! Compares the trunk with the base where the branch has written, and decides each conflict.
 
-use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use bytes::Bytes;
 
-use super::Merge;
-use super::target::{Target, writes_of};
+use super::choices::Side;
+use super::target::{Target, Writes};
+use super::{Goal, Merge};
 use crate::Value;
 use crate::cast::{CastContext, cast};
-use crate::exec::branch::reads::{has_indexes, slot_of};
-use crate::exec::branch::{acting, is_same_row, reads_of};
-use crate::exec::policies::{self, Checked};
+use crate::exec::branch::{acting, is_same_row};
 use crate::exec::{ExecCtx, cost, writer};
 use crate::json::scan;
-use kernel_base::branch::reads::{Span, TableReads};
-use kernel_base::branch::{Change, Pages, Writer, table_of};
+use kernel_base::branch::{Change, table_of};
 use kernel_base::error::Result;
-use kernel_base::transaction::Purpose;
+use kernel_base::transaction::{Purpose, StoreMode};
 
-type Stored<'r> = Option<&'r Bytes>;
+pub(super) type Stored<'r> = Option<&'r Bytes>;
 
 impl Merge {
     /// Locks the trunk's rows of some changes, and queues their writes.
     pub(super) fn compare(&mut self, mut page: Vec<Change>, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        page.retain(|change| change.base != change.row);
+        for change in page.extract_if(.., |change| change.base == change.row) {
+            // An update that changes nothing is a common way to lock a row.
+            self.validation.has_locks |= self.is_of_user(table_of(&change.key));
+        }
+        let kind = |change: &Change| (table_of(&change.key), Writes::of(change));
+        let mut runs = Vec::new();
         let mut keys = Vec::new();
-        for change in &page {
-            let target = self.target(table_of(&change.key), writes_of(change))?;
-            if target.is_some_and(|target| target.is_merged) {
-                keys.push((change.key.clone(), change.slot));
+        for run in page.chunk_by(|a, b| kind(a) == kind(b)) {
+            let (id, writes) = kind(&run[0]);
+            let Some(target) = self.target(id, writes)? else {
+                continue;
+            };
+            if target.is_merged {
+                keys.extend(run.iter().map(|change| (change.key.clone(), change.slot)));
             }
+            runs.push((target, run));
         }
         ctx.store.announce(Purpose::Write, &keys, &[])?;
-        let kind = |change: &Change| (table_of(&change.key), writes_of(change));
-        for run in page.chunk_by(|a, b| kind(a) == kind(b)) {
-            let (id, writer) = kind(&run[0]);
-            if let Some(target) = self.target(id, writer)? {
-                acting(&target.catalog, ctx, |ctx| {
-                    run.iter()
-                        .try_for_each(|change| self.compare_row(&target, change, ctx))
-                })?;
-            }
+        for (target, run) in runs {
+            acting(&target.catalog, ctx, |ctx| {
+                run.iter()
+                    .try_for_each(|change| self.compare_row(&target, change, ctx))
+            })?;
         }
         Ok(())
     }
 
     fn compare_row(
         &mut self,
-        target: &Target,
+        target: &Rc<Target>,
         change: &Change,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
-        let (table, base, mut new) = (
-            &target.rules.table,
-            change.base.as_ref(),
-            change.row.clone(),
-        );
-        ctx.steps(1 + cost::of_row(new.as_ref().map_or(0, Bytes::len)))?;
-        if is_same_row(table, base, new.as_ref())? {
+        let table = &target.rules.table;
+        let base = change.base.as_ref();
+        let ours = change.row.as_ref();
+        ctx.steps(1 + cost::of_row(ours.map_or(0, Bytes::len)))?;
+        if is_same_row(table, base, ours)? {
+            self.validation.has_locks |= target.is_of_user;
             return Ok(());
         }
-        let mut old = change.base.clone();
-        if target.is_merged {
-            old = ctx.store.get_to_write(&change.key, change.slot)?;
-        }
-        if !is_same_row(table, base, old.as_ref())? {
-            let Some(resolved) = resolve(target, [base, new.as_ref(), old.as_ref()], ctx)? else {
-                let row = target.decode(new.as_ref().or(base))?;
-                let reason = format!("the trunk has {} it", verb(base, old.as_ref()));
-                return self.add_conflict(table, (row.as_deref(), target.is_own), &reason);
-            };
-            new = resolved;
-        }
-        if self.conflicts.count > 0 || old == new {
-            return Ok(());
-        }
-        let has_policies = target.rules.policies.is_some();
-        let value = |row: &Option<Bytes>| row.clone().map_or(Value::Null, Value::Bytea);
-        let queued = || vec![Value::Int8(target.number as i64), value(&old), value(&new)];
-        if let Some(old) = target.decode(old.as_ref().filter(|_| has_policies))? {
-            match policies::check(&target.rules, Checked::Conflicting, &old, ctx) {
-                Err(error) if error.sqlstate() == sqlstate::INSUFFICIENT_PRIVILEGE => {
-                    self.denied.push(queued(), ctx)?
-                }
-                result => result?,
+        if let Goal::Rebase(choices) = &self.goal {
+            if choices.omits(target, ours.or(base))? {
+                return Ok(());
+            } else if let Some(row) = ours.filter(|_| target.is_pending) {
+                ctx.store.set(StoreMode::WriteAs(change.writer));
+                return ctx.store.put(&change.key, row.clone(), change.slot);
             }
         }
-        if has_policies && new.is_some() || target.finisher.is_some() {
-            self.checks[usize::from(new.is_some())].push(queued(), ctx)?;
+        if target.lock_check.is_some() {
+            return self.note_lock_row(target, change);
+        } else if !target.is_merged {
+            return self.queue(target, change, base, ours, ctx);
+        } else if base.is_some() && ours.is_some() {
+            self.updated.insert(table.id);
         }
-        if !target.is_merged {
-            return Ok(());
+        let theirs = ctx.store.get_to_write(&change.key, change.slot)?;
+        let theirs = theirs.as_ref();
+        if is_same_row(table, base, theirs)? {
+            return self.queue(target, change, theirs, ours, ctx);
+        } else if let Some(resolved) = resolve(target, [base, ours, theirs], ctx)? {
+            return self.queue(target, change, theirs, resolved.as_ref(), ctx);
         }
-        self.rows += 1;
-        if old.is_some() && (new.is_none() || table.all_indexes().next().is_some()) {
-            self.removals.push(queued(), ctx)?;
-        }
-        if new.is_some() {
-            self.writes.push(queued(), ctx)?;
-        }
-        Ok(())
+        let reason = format!("the trunk has {} it", verb(base, theirs));
+        self.decide(target, change, theirs, &reason, ctx)
     }
 
-    /// Locks what the branch has read, and finds the trunk's changes in it.
-    pub(super) fn compare_reads(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let unstored = crate::cluster::cluster(ctx)?.unstored_reads(self.record.branch)?;
-        for mut reads in reads_of(&self.record, unstored, ctx.store)? {
-            let Some(target) = self.target(reads.table, (Writer::default(), None))? else {
-                continue;
-            };
-            if !has_indexes(&target.rules.table, &reads) {
-                reads = TableReads::whole(reads.table);
-            }
-            acting(&target.catalog, ctx, |ctx| {
-                reads
-                    .spans
-                    .iter()
-                    .try_for_each(|span| self.compare_span(&target, span, ctx))
-            })?;
-        }
-        Ok(())
-    }
-
-    fn compare_span(&mut self, target: &Target, span: &Span, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let (table, branch) = (&target.rules.table, self.record.branch);
-        let slot = slot_of(table, span);
-        let mut trunk = Pages::new(span.bounds(table.id), slot);
-        while trunk.scan().from < trunk.scan().to {
-            let from = trunk.scan().from.to_vec();
-            let mut current = BTreeMap::from_iter(trunk.next(ctx.store)?.unwrap_or_default());
-            let mut base = Pages::new((from, trunk.scan().from.to_vec()), slot);
-            while let Some(page) =
-                base.next_with(|scan, rows| ctx.store.scan_for(Purpose::Base(branch), scan, rows))?
-            {
-                for (key, row) in page {
-                    self.compare_read(
-                        target,
-                        span,
-                        [Some(&row), current.remove(&key).as_ref()],
-                        ctx,
-                    )?;
-                }
-            }
-            for row in current.values() {
-                self.compare_read(target, span, [None, Some(row)], ctx)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn compare_read(
+    /// Follows the user's choice for a row that both sides have changed, or else notes the conflict.
+    pub(super) fn decide(
         &mut self,
         target: &Target,
-        span: &Span,
-        [base, current]: [Stored<'_>; 2],
+        change: &Change,
+        theirs: Stored<'_>,
+        reason: &str,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
-        ctx.step()?;
         let table = &target.rules.table;
-        if !span.is_of_rows() {
-            if base.is_some() == current.is_some() {
-                return Ok(());
+        let ours = change.row.as_ref();
+        let [base_row, our_row, their_row] =
+            [change.base.as_ref(), ours, theirs].map(|row| target.decode(row));
+        let rows = [base_row?, our_row?, their_row?];
+        let rows = rows.each_ref().map(Option::as_deref);
+        if let Goal::Rebase(choices) = &self.goal {
+            if let Some(combined) = choices.combined(target, rows, ctx)? {
+                return self.overwrite(change, theirs, Some(&combined), ctx);
             }
-            let reason = "the trunk has changed the result of a search that the branch has made";
-            return self.add_conflict(table, (None, false), reason);
+            match choices.side(table, target.is_of_user) {
+                Some(Side::Branch) => return self.overwrite(change, theirs, ours, ctx),
+                Some(Side::Trunk) => return Ok(()),
+                None => {}
+            }
         }
-        if is_same_row(table, base, current)?
-            || resolve(target, [base, base, current], ctx)?.is_some()
-        {
+        self.add_row_conflict(table, rows, target.is_own, reason, ctx)?;
+        // Without the row, a check would find violations that are none.
+        if matches!(self.goal, Goal::Check) && ours.is_some() {
+            self.overwrite(change, theirs, ours, ctx)?;
+        }
+        Ok(())
+    }
+
+    /// Queues a write over a row that the branch has not seen, so every right is checked again.
+    pub(super) fn overwrite(
+        &mut self,
+        change: &Change,
+        theirs: Stored<'_>,
+        new: Stored<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        let writes = Writes::over(change.writer, theirs.is_some());
+        let Some(target) = self.target(table_of(&change.key), writes)? else {
             return Ok(());
-        }
-        let reason = format!(
-            "the trunk has {} it where the branch has read",
-            verb(base, current)
-        );
-        self.add_conflict(
-            table,
-            (target.decode(base.or(current))?.as_deref(), false),
-            &reason,
-        )
+        };
+        acting(&target.catalog, ctx, |ctx| {
+            self.queue(&target, change, theirs, new, ctx)
+        })
     }
 }
 
-fn verb(base: Stored<'_>, current: Stored<'_>) -> &'static str {
+pub(super) fn verb(base: Stored<'_>, current: Stored<'_>) -> &'static str {
     match (base, current) {
         (None, _) => "created",
         (_, None) => "deleted",
@@ -192,7 +149,7 @@ fn verb(base: Stored<'_>, current: Stored<'_>) -> &'static str {
 
 /// Asks the table's service to combine the base's, the branch's and the trunk's row. It returns the
 /// columns to set in the branch's row, or NULL for a conflict.
-fn resolve(
+pub(super) fn resolve(
     target: &Target,
     rows: [Stored<'_>; 3],
     ctx: &mut ExecCtx<'_>,

@@ -7,24 +7,62 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Merge;
-use crate::catalog::{Catalog, FunctionDef, Object, Returned, Table};
+use super::choices::Side;
+use super::conflicts::Subject;
+use crate::catalog::{Catalog, FunctionDef, Object, Returned, Table, Trigger, TriggerEvent};
 use crate::exec::branch::{handle_for, row_json};
 use crate::exec::{ExecCtx, eval};
 use crate::plan::RowRules;
 use crate::{Value, bind};
-use kernel_base::branch::{Change, Command, Writer};
+use kernel_base::branch::{Change, Command, Mode, Writer};
 use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::ddl::options::TriggerState;
 
-/// A row's last writer, and the command that must have come before.
-type Writes = (Writer, Option<Command>);
+/// How a row was written. The default value stands for a read.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(super) struct Writes {
+    /// The last one.
+    writer: Option<Writer>,
+    /// The command that must have come before the writer's.
+    earlier: Option<Command>,
+    /// The write replaces a row of the trunk that the branch has not seen.
+    is_blind: bool,
+}
 
-pub(super) fn writes_of(change: &Change) -> Writes {
-    let earlier = match (change.writer.command, &change.base) {
-        (Command::Update, None) => Some(Command::Insert),
-        (Command::Insert, Some(_)) => Some(Command::Delete),
-        _ => None,
-    };
-    (change.writer, earlier)
+impl Writes {
+    pub fn of(change: &Change) -> Self {
+        Self {
+            is_blind: false,
+            ..Self::over(change.writer, change.base.is_some())
+        }
+    }
+
+    pub fn over(writer: Writer, has_row: bool) -> Self {
+        let earlier = match writer.command {
+            Command::Update if !has_row => Some(Command::Insert),
+            Command::Insert if has_row => Some(Command::Delete),
+            _ => None,
+        };
+        Self {
+            writer: Some(writer),
+            earlier,
+            is_blind: true,
+        }
+    }
+
+    /// True if one of the commands would fire the trigger.
+    fn fire(self, trigger: &Trigger) -> bool {
+        let event = |command| match command {
+            Command::Insert => TriggerEvent::Insert,
+            Command::Update => TriggerEvent::Update,
+            Command::Delete => TriggerEvent::Delete,
+            Command::Truncate => TriggerEvent::Truncate,
+        };
+        let commands = [self.writer.map(|writer| writer.command), self.earlier];
+        let mut events = commands.into_iter().flatten().map(event);
+        matches!(trigger.state, TriggerState::Enabled | TriggerState::Always)
+            && events.any(|event| trigger.events.contains(&event))
+    }
 }
 
 pub(super) struct Target {
@@ -35,10 +73,15 @@ pub(super) struct Target {
     pub rules: RowRules,
     /// False if only the finisher gets the rows.
     pub is_merged: bool,
-    /// See [`Merge::add_conflict`].
+    /// The rows are calls or locks that wait for the merge.
+    pub is_pending: bool,
+    /// The table is no service's.
+    pub is_of_user: bool,
+    /// See [`Subject::is_own`].
     pub is_own: bool,
     pub resolver: Option<Arc<FunctionDef>>,
     pub finisher: Option<Arc<FunctionDef>>,
+    pub lock_check: Option<Arc<FunctionDef>>,
 }
 
 #[derive(Default)]
@@ -49,37 +92,103 @@ pub(super) struct Targets {
 }
 
 impl Merge {
-    pub(super) fn target(&mut self, id: u32, writer: Writes) -> Result<Option<Rc<Target>>> {
-        if let Some(known) = self.targets.known.get(&(id, writer)) {
+    pub(super) fn is_of_user(&self, id: u32) -> bool {
+        self.base.rules.modes.of(id) == Mode::Plain
+            && (self.base.then.table_by_id(id).is_some() || self.schema.table(id).is_some())
+    }
+
+    pub(super) fn target(&mut self, id: u32, writes: Writes) -> Result<Option<Rc<Target>>> {
+        if let Some(known) = self.targets.known.get(&(id, writes)) {
             return Ok(known.clone());
         }
-        let target = self.table_today(id)?.map(|table| self.bind(&table, writer));
-        let target = target.transpose()?.map(Rc::new);
+        let mut target = None;
+        if let Some(table) = self.table_today(id, writes)? {
+            let mut bound = self.bind(&table, writes);
+            if let Err(error) = &bound {
+                // A check goes on without the writer's rights. So does a list, which checks none.
+                if !matches!(self.goal, super::Goal::List) {
+                    self.violated(&table, Subject::NO_ROW, error.clone())?;
+                }
+                bound = self.bind(&table, Writes::default());
+            }
+            target = Some(Rc::new(bound?));
+        }
         self.targets.all.extend(target.clone());
-        self.targets.known.insert((id, writer), target.clone());
+        self.targets.known.insert((id, writes), target.clone());
         Ok(target)
     }
 
-    fn table_today(&mut self, id: u32) -> Result<Option<Arc<Table>>> {
-        let rules = &self.base.rules;
-        let counts = rules.modes.of(id).is_merged() || rules.finishers.contains_key(&id);
+    /// The table that takes the rows under a storage id of the delta.
+    fn table_today(&mut self, id: u32, writes: Writes) -> Result<Option<Arc<Table>>> {
+        if let Some(own) = self.schema.table(id) {
+            return Ok(Some(Arc::clone(own)));
+        }
         // A table that the base lacks is temporary, or the branch has dropped it again.
-        let Some(then) = self.base.then.table_by_id(id).filter(|_| counts).cloned() else {
+        let then = self.base.then.table_by_id(id);
+        let then =
+            then.filter(|then| self.base.rules.counts(id) && !self.schema.has(then.meta.oid));
+        let Some(then) = then.cloned() else {
             return Ok(None);
         };
-        let reason = match self.today.table_by_oid(then.meta.oid) {
-            None => "the trunk has dropped the table",
-            Some(table) if table.id != id => "the trunk has truncated or rewritten the table",
+        let side = self.chosen_side(&then).filter(|_| writes.writer.is_some());
+        let reason = match self.trunk.table_by_oid(then.meta.oid) {
+            None => "the trunk has dropped the table".to_owned(),
+            Some(table) if table.id != id => {
+                "the trunk has truncated or rewritten the table".to_owned()
+            }
             Some(table) if !has_columns_of(table, &then) => {
-                "the trunk has dropped or changed a column of the table"
+                "the trunk has dropped or changed a column of the table".to_owned()
             }
             Some(_) if !self.has_labels_of(&then) => {
-                "the trunk has renamed a label of an enum in the table"
+                "the trunk has renamed a label of an enum in the table".to_owned()
             }
-            Some(table) => return Ok(Some(Arc::clone(table))),
+            Some(table) => match self.new_trigger(table, &then, writes) {
+                Some(trigger) if side != Some(Side::Branch) => {
+                    format!(
+                        "the trunk has added or changed the trigger {}",
+                        trigger.name
+                    )
+                }
+                _ => return Ok(Some(Arc::clone(table))),
+            },
         };
-        self.add_conflict(&then, (None, false), reason)
-            .map(|()| None)
+        if side != Some(Side::Trunk) {
+            self.add_conflict(&then, Subject::NO_ROW, &reason)?;
+        }
+        Ok(None)
+    }
+
+    /// A trigger that the writes would fire on the trunk, and that they have not fired in the branch.
+    fn new_trigger<'t>(
+        &self,
+        table: &'t Table,
+        then: &Table,
+        writes: Writes,
+    ) -> Option<&'t Trigger> {
+        // An upgrade replaces the functions of the services.
+        let body = |catalog: &Catalog, trigger: &Trigger| {
+            let function = catalog.object(trigger.function)?.as_function()?;
+            self.is_of_user(table.id).then(|| function.body.clone())
+        };
+        let has_run = |new: &Trigger| {
+            let is_same = |old: &Trigger| {
+                let mut old = old.clone();
+                old.name.clone_from(&new.name);
+                old.comment.clone_from(&new.comment);
+                // A rename of a column rewrites the condition.
+                let names = |table: &'_ Table| -> Vec<String> {
+                    let columns = table.columns.iter().take(then.visible_columns().len());
+                    columns.map(|column| column.name.clone()).collect()
+                };
+                if names(table) != names(then) {
+                    old.condition.clone_from(&new.condition);
+                }
+                old == *new
+            };
+            then.triggers.iter().any(is_same)
+                && body(&self.base.then, new) == body(&self.trunk, new)
+        };
+        (table.triggers.iter()).find(|trigger| writes.fire(trigger) && !has_run(trigger))
     }
 
     /// A stored value of an enum has its label.
@@ -90,7 +199,7 @@ impl Merge {
             .map(|column| column.data_type.scalar());
         let mut enums = types.filter(|own| matches!(own, crate::DataType::Enum(_)));
         enums.all(
-            |own| match (self.base.then.enum_of(own), self.today.enum_of(own)) {
+            |own| match (self.base.then.enum_of(own), self.trunk.enum_of(own)) {
                 (Ok(old), Ok(new)) => old.labels.iter().all(|label| new.labels.contains(label)),
                 _ => false,
             },
@@ -130,8 +239,17 @@ impl Merge {
         }
     }
 
-    fn bind(&self, table: &Arc<Table>, (writer, earlier): Writes) -> Result<Target> {
-        let (role, rules) = (self.checked_role(writer), &self.base.rules);
+    fn bind(&self, table: &Arc<Table>, writes: Writes) -> Result<Target> {
+        let writer = writes.writer.unwrap_or_default();
+        let rules = &self.base.rules;
+        let is_redefined = self.schema.has(table.meta.oid);
+        // An owner that merges a table's definition could give itself any right on the rows.
+        let is_owned = is_redefined && self.today.has_privileges_of(self.role, table.meta.owner);
+        let role = if is_owned {
+            0
+        } else {
+            self.checked_role(writer)
+        };
         let catalog = handle_for(
             &self.today,
             table,
@@ -143,17 +261,22 @@ impl Merge {
             let missing = || Error::new(sqlstate::UNDEFINED_FUNCTION, message);
             def.map(|def| catalog.callable(def)).ok_or_else(missing)
         };
-        let are_rights_old = role == writer.role && self.are_rights_old(table, role);
+        let are_rights_old =
+            role == writer.role && !writes.is_blind && self.are_rights_old(table, role);
+        let checked = (Writer { role, ..writer }, writes.earlier);
+        let mut row_rules = bind::merged_rules(&catalog, table, checked, are_rights_old)?;
+        if is_redefined {
+            row_rules.parents.retain(|link| !link.key.not_valid);
+        }
+        let mode = rules.modes.of(table.id);
         Ok(Target {
             number: self.targets.all.len(),
-            rules: bind::merged_rules(
-                &catalog,
-                table,
-                (Writer { role, ..writer }, earlier),
-                are_rights_old,
-            )?,
-            is_merged: rules.modes.of(table.id).is_merged(),
+            rules: row_rules,
+            is_merged: mode.is_merged(),
+            is_pending: mode == Mode::Empty,
+            is_of_user: mode == Mode::Plain,
             is_own: role != 0 && !writer.is_lent,
+            lock_check: rules.lock_checks.get(&table.id).map(function).transpose()?,
             resolver: rules.resolvers.get(&table.id).map(function).transpose()?,
             finisher: rules.finishers.get(&table.id).map(function).transpose()?,
             catalog,
@@ -162,7 +285,7 @@ impl Merge {
 }
 
 /// True if every column of `then` is still there, and takes the same values.
-fn has_columns_of(table: &Table, then: &Table) -> bool {
+pub(super) fn has_columns_of(table: &Table, then: &Table) -> bool {
     then.visible_columns().iter().enumerate().all(|(at, old)| {
         let new = table
             .position_of(then.number_of(at))
@@ -176,7 +299,12 @@ impl Target {
         stored.map(|stored| self.rules.decode(stored)).transpose()
     }
 
-    /// Calls a function of the service with rows as `jsonb`. It needs no privilege on the function.
+    pub fn subject<'r>(&self, row: Option<&'r [Value]>) -> Subject<'r> {
+        let is_own = self.is_own;
+        Subject { row, is_own }
+    }
+
+    /// Calls a function of the service with rows as `jsonb`.
     pub fn call(
         &self,
         def: &Arc<FunctionDef>,
@@ -184,22 +312,26 @@ impl Target {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Value> {
         let args = rows.iter().map(|row| row_json(&self.rules.table, *row));
-        let fits = def.arg_types() == vec![crate::DataType::Jsonb; rows.len()];
-        if fits
-            && let Returned::One(value) = eval::invoke(
-                def,
-                def.compiled(&self.catalog)?,
-                args.collect::<Result<_>>()?,
-                ctx,
-            )?
-        {
-            return Ok(value);
-        }
-        let message = format!(
-            "{} must take {} rows as jsonb, and return one value",
-            def.name,
-            rows.len()
-        );
-        Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message))
+        call(&self.catalog, def, args.collect::<Result<_>>()?, ctx)
     }
+}
+
+/// Calls a function of a service with `jsonb` values. It needs no privilege on the function.
+pub(super) fn call(
+    catalog: &Arc<Catalog>,
+    def: &Arc<FunctionDef>,
+    args: Vec<Value>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Value> {
+    let count = args.len();
+    if def.arg_types() == vec![crate::DataType::Jsonb; count]
+        && let Returned::One(value) = eval::invoke(def, def.compiled(catalog)?, args, ctx)?
+    {
+        return Ok(value);
+    }
+    let message = format!(
+        "{} must take {count} jsonb values, and return one value",
+        def.name
+    );
+    Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message))
 }

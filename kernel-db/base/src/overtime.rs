@@ -1,17 +1,18 @@
 //! Extra time for a statement that writes much, so that the node's default timeout does not bound
-//! the size of a transaction. The statement earns it by writing temporary files,
-//! or by streaming its result.
+//! the size of a transaction. The statement earns it by writing temporary files, by streaming its
+//! result, or by its progress through a branch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kernel_base::error::Result;
-use kernel_base::scratch::ScratchFile;
+
+use crate::error::Result;
+use crate::scratch::ScratchFile;
 
 /// One microsecond for each byte. The default value never grows.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Overtime(Option<Arc<AtomicU64>>);
 
 impl Overtime {
@@ -32,7 +33,7 @@ impl Overtime {
     }
 
     /// Makes writes to `file` earn time.
-    pub(super) fn meter(&self, file: Box<dyn ScratchFile>) -> Box<dyn ScratchFile> {
+    pub fn meter(&self, file: Box<dyn ScratchFile>) -> Box<dyn ScratchFile> {
         match self.0.clone() {
             Some(bytes) => Box::new(Metered { file, bytes }),
             None => file,
