@@ -211,6 +211,14 @@ RETURNS TABLE (first_byte int8, last_byte int8, is_exclusive bool, pid int8, mou
         LIMIT 1
 $$;
 
+-- Does nothing on the trunk. A branch replaces it to remember the lock until its merge.
+CREATE OR REPLACE FUNCTION fs.note_lock(in_home int8, in_user text, in_inode int8, in_is_flock bool, in_first int8,
+                                        in_last int8, in_exclusive bool) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN;
+END
+$$;
+
 -- Locks a range of bytes for an owner, or unlocks it if in_exclusive is NULL. Waits up to in_wait_s
 -- seconds for conflicting locks, and returns NULL if one is left. Otherwise it returns whether the
 -- owner now holds any lock of this kind on the inode.
@@ -264,6 +272,7 @@ BEGIN
     IF in_exclusive IS NOT NULL THEN
         INSERT INTO fs.file_lock VALUES (in_home, in_user, in_inode, in_is_flock, in_mount, in_owner,
                                          low, high, in_exclusive, in_pid);
+        PERFORM fs.note_lock(in_home, in_user, in_inode, in_is_flock, in_first, in_last, in_exclusive);
     END IF;
     RETURN EXISTS (SELECT 1 FROM fs.file_lock
                    WHERE home = in_home AND user_name = in_user AND inode = in_inode AND is_flock = in_is_flock

@@ -10,6 +10,7 @@ DECLARE
     staged record;
     folder int8 := -1;
     number int8;
+    copied int4;
 BEGIN
     SELECT x.*, fs.parent_path(x.parent) AS up_parent, split_part(x.parent, '/', -1) AS up_name INTO e
         FROM jsonb_to_record(in_row) AS x (parent text, name text, kind int4, mode int4, uid int8, gid int8,
@@ -20,7 +21,15 @@ BEGIN
     END IF;
     SELECT file_id INTO number FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = e.parent AND name = e.name;
-    IF NOT FOUND THEN
+    IF FOUND THEN
+        DELETE FROM fs.xattr WHERE home = in_home AND user_name = in_user AND inode = number;
+        INSERT INTO fs.xattr (home, user_name, inode, name, value)
+            SELECT home, user_name, number, name, value FROM fs.xattr
+            WHERE home = in_home AND user_name = in_user AND inode = in_inode;
+        GET DIAGNOSTICS copied = ROW_COUNT;
+        UPDATE directory SET xattrs = copied
+            WHERE home = in_home AND user_name = in_user AND parent = e.parent AND name = e.name;
+    ELSE
         number := coalesce(in_inode, fs.fresh_number());
         SELECT parent, name INTO staged FROM directory
             WHERE home = in_home AND file_id = number AND user_name = in_user AND starts_with(parent, '~/') LIMIT 1;

@@ -57,6 +57,7 @@ pub const SERVICE: Service = Service {
         sql!("0012_rollback.sql"),
         sql!("0013_hooks.sql"),
         sql!("0014_quiet_workers.sql"),
+        sql!("0015_serializable.sql"),
     ],
     procedures: &[
         FILES[0],

@@ -101,7 +101,11 @@ impl State {
         for entry in &page.entries {
             let (next, name) = (position_after(&entry.name), name::decode(&entry.name));
             let (name, attributes) = (OsStr::from_bytes(&name), self.file_attributes(entry));
-            let (for_attributes, for_name) = self.times_to_live(entry, number, &entry.name);
+            let (for_attributes, mut for_name) = self.times_to_live(entry, number, &entry.name);
+            if self.observed.is_some() {
+                // A program that uses the entry then causes a lookup, which is observed.
+                for_name = Duration::ZERO;
+            }
             let ino = attributes.ino;
             if reply.add_with_ttls(
                 ino,

@@ -130,10 +130,18 @@ impl Mount {
             ),
         };
         let is_migrated = volume.has_direct_writes().await.map_err(io::Error::other)?;
+        let records_reads = volume.records_reads().await.map_err(io::Error::other)?;
         let (recalls, recalled) = hook();
         // Without the hook, a lease would be given back while it is in use.
         let leases = (volume.range_leases()).filter(|_| volume.before_giving_back(recalls));
-        let state = State::new((volume, leases), session, top, options, is_migrated);
+        let state = State::new(
+            (volume, leases),
+            session,
+            top,
+            options,
+            is_migrated,
+            records_reads,
+        );
         let _ = recalled.set(Arc::downgrade(&state));
         let adapter = shortcut::Shortcut::new(state.clone());
         let at = path.clone();

@@ -1,7 +1,7 @@
 //! The paths that programs have asked this mount for: the inputs of an atomic job.
 //!
-//! The database sees the reads of blocks. It cannot tell a listing or a failed lookup from the mount's
-//! own caching of a directory, so the mount reports those.
+//! The database cannot tell a program's reads from the mount's own, and it knows a block only by its
+//! inode. So it leaves a mount's reads out of the inputs, and the mount reports them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

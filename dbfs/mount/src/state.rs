@@ -36,6 +36,8 @@ pub(crate) struct State {
     pub write_back: Option<WriteBack>,
     /// As [`Volume::has_direct_writes`], when the mount began.
     pub is_migrated: bool,
+    /// As [`Volume::records_reads`].
+    pub records_reads: bool,
     /// See [`crate::Options::owner`].
     pub owner: Option<(u32, u32)>,
     pub observed: Option<crate::Observed>,
@@ -91,6 +93,7 @@ impl State {
         top: &Inode,
         options: crate::Options,
         is_migrated: bool,
+        records_reads: bool,
     ) -> Arc<Self> {
         let known = Arc::<Mutex<Known>>::default();
         // The mount of a sandbox has an owner, and its login names its only job.
@@ -103,6 +106,7 @@ impl State {
             callers,
             write_back: (options.write_back && session.is_some()).then(WriteBack::default),
             is_migrated,
+            records_reads,
             owner: options.owner,
             observed: options.observes.then(Default::default),
             known,

@@ -3,7 +3,9 @@
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-use dbos_client::{Lease, LeaseId, Params, RangeLeases, Result, Row, field};
+use dbos_client::{
+    Lease, LeaseId, Params, RangeLeases, Result, Row, ServerKind, field, first_field,
+};
 
 use super::inode::COLUMNS;
 use super::{Inode, ROOT, Volume};
@@ -59,6 +61,41 @@ impl Volume {
         directory: &Inode,
         kept: &[LeaseId],
     ) -> Result<Option<LeasedDirectory>> {
+        let limit = Self::FIRST_PAGE.to_string();
+        self.lease_with(leases, directory, kept, &limit).await
+    }
+
+    /// True in a branch. Its merge may compare each entry that a client has read.
+    pub async fn records_reads(&self) -> Result<bool> {
+        let sql = "SELECT current_setting('dbos.branch') <> '' AND dbos_skip_reads()";
+        if self.tree.client.kind() != ServerKind::KernelDb {
+            return Ok(false);
+        }
+        match self.tree.client.read_all(sql, &[]).await {
+            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) => Ok(false),
+            rows => first_field(&rows?),
+        }
+    }
+
+    /// As [`Volume::lease_directory`], where [`Volume::records_reads`]. It returns at most one entry,
+    /// which does not count as read.
+    pub async fn lease_unread_directory(
+        &self,
+        leases: &RangeLeases,
+        directory: &Inode,
+        kept: &[LeaseId],
+    ) -> Result<Option<LeasedDirectory>> {
+        let limit = "CASE WHEN dbos_skip_reads() THEN 1 END";
+        self.lease_with(leases, directory, kept, limit).await
+    }
+
+    async fn lease_with(
+        &self,
+        leases: &RangeLeases,
+        directory: &Inode,
+        kept: &[LeaseId],
+        limit: &str,
+    ) -> Result<Option<LeasedDirectory>> {
         let path = directory.path();
         let (own, args): (_, Params<'_>) = match directory.number {
             ROOT => (&self.lookups.root, &[&path]),
@@ -69,9 +106,8 @@ impl Volume {
         };
         let sql = format!(
             "{own} UNION ALL (SELECT {COLUMNS} FROM directory \
-             WHERE home = $1 AND user_name = $2 AND parent = ${} ORDER BY name LIMIT {})",
-            args.len() + 2,
-            Self::FIRST_PAGE
+             WHERE home = $1 AND user_name = $2 AND parent = ${} ORDER BY name LIMIT {limit})",
+            args.len() + 2
         );
         let (rows, lease) = leases.read(&sql, &self.with_owner(args), kept).await?;
         let is_row = |row: &&Row| field::<i64>(row, 0).is_ok();

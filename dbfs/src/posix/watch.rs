@@ -27,6 +27,7 @@ const EVENTS: &str = "SELECT position, kind, at, transaction_id, \
      FROM ";
 const FEED: &str = "dbos_provenance_feed($1, $2, 1000)";
 /// For a role that the access rules bind. The feed itself would show it nothing.
+const IS_IN_BRANCH: &str = "SELECT coalesce(current_setting('dbos.branch', true), '') <> ''";
 const FEED_OF_TREE: &str = "fs.tree_events($1, $2, $3::text::int8, $4, \
      (SELECT proof FROM fs.read_proofs WHERE user_name = $4))";
 
@@ -51,9 +52,13 @@ pub struct Watcher {
 }
 
 impl Volume {
-    /// 55000 unless the table `directory` records its rows in provenance events.
+    /// 55000 unless the table `directory` records its rows in provenance events. 0A000 in a branch.
     pub async fn watch(&self) -> Result<Watcher> {
         let client = &self.tree.client;
+        if first_field(&client.read_all(IS_IN_BRANCH, &[]).await?)? {
+            let message = "cannot watch files in a branch: it has no events before its merge";
+            return Err(Error::request(message).sqlstate_is(sqlstate::FEATURE_NOT_SUPPORTED));
+        }
         if !first_field::<bool>(&client.read_all(IS_CAPTURED, &[]).await?)? {
             let message = "the table directory records no provenance events with their rows; \
                  ALTER TABLE directory SET (dbos.provenance = 'write_data') turns that on";

@@ -52,7 +52,7 @@ GRANT EXECUTE ON FUNCTION
     sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
     sched.file_inputs, sched.control, sched.allocation, sched.search_bytes, sched.search_stream,
     sched.fold_case, sched.output_terms, sched.why_over_quota, sched.quota_key, sched.present_name,
-    sched.require_readable, sched.heard_at, sched.lease_end
+    sched.require_readable, sched.heard_at, sched.lease_end, sched.entry_fingerprint
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION

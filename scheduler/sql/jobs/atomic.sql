@@ -48,7 +48,13 @@ BEGIN
         AND s.task_index = in_task_index AND s.attempt = in_attempt;
     IF FOUND THEN
         RETURN;
-    ELSIF NOT in_review THEN
+    END IF;
+    -- The merge compares the attempt's reads if the job asks for that, or if it has taken a lock.
+    PERFORM dbos_guard_branch(in_branch, EXISTS (
+        SELECT 1 FROM sched.running r
+        JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = r.step
+        WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.task_index = in_task_index AND s.serializable));
+    IF NOT in_review THEN
         PERFORM dbos_merge_branch(in_branch);
     END IF;
     PERFORM sched.record_success(in_pool, sched.proof(in_pool), in_job_id, in_task_index, in_attempt,

@@ -4,7 +4,13 @@
 -- the fingerprint of the attempt's end, so the task's own writes do not make it stale. Paths are
 -- resolved with the caller's rights. The procedures with in_proof need an administrator's.
 
--- NULL if the path does not exist. Of a directory that was listed, the names count.
+CREATE OR REPLACE FUNCTION sched.entry_fingerprint(in_kind int4, in_inode int8, in_version int8, in_size int8)
+RETURNS text LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN in_kind = 0 THEN 'directory' ELSE in_inode::text || ' ' || in_version::text || ' ' || in_size::text END
+$$;
+
+-- NULL if the path does not exist. Of a 'directory' the names count, and of a 'listing' also what
+-- they stand for.
 CREATE OR REPLACE FUNCTION sched.fingerprint(in_kind text, in_user text, in_path text)
 RETURNS text LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -13,22 +19,23 @@ DECLARE
     entry  text := split_part(in_path, '/', -1);
     result text;
 BEGIN
-    SELECT CASE d.kind WHEN 0 THEN 'directory' ELSE concat_ws(' ', d.file_id, d.version, d.size) END
-    INTO result FROM public.directory d
+    SELECT sched.entry_fingerprint(d.kind, d.file_id, d.version, d.size) INTO result FROM public.directory d
     WHERE d.home = tree AND d.user_name = in_user AND d.parent = folder AND d.name = entry;
-    IF in_kind = 'directory' AND (result = 'directory' OR in_path = '/') THEN
-        SELECT coalesce(sum(hashtextextended(d.name, 0)), 0) INTO result FROM public.directory d
+    IF in_kind <> 'file' AND (result = 'directory' OR in_path = '/') THEN
+        SELECT coalesce(sum(hashtextextended(CASE in_kind WHEN 'directory' THEN d.name
+            ELSE d.name || '/' || sched.entry_fingerprint(d.kind, d.file_id, d.version, d.size) END, 0)), 0)
+        INTO result FROM public.directory d
         WHERE d.home = tree AND d.user_name = in_user AND d.parent = in_path;
     END IF;
     RETURN result;
 END
 $$;
 
--- Stores the reads of users' tables. Returns the inodes whose blocks were read, each with its home
--- if it is localized.
+-- Stores the reads of users' tables. Returns what the task has read of files without a mount: the
+-- inode of a block, with its home if it is localized, or the key of an entry, or of all in a directory.
 CREATE OR REPLACE FUNCTION sched.store_table_inputs(
     in_pool int4, in_proof uuid, in_job_id int8, in_task_index int8, in_attempt int4)
-RETURNS TABLE (home int8, inode int8) LANGUAGE plpgsql AS $$
+RETURNS TABLE (home int8, inode int8, entry text[]) LANGUAGE plpgsql AS $$
 DECLARE
     r       record;
     stored  int8 := 0;
@@ -42,6 +49,10 @@ BEGIN
                 INSERT INTO sched.input VALUES (in_pool, in_job_id, in_task_index, in_attempt, -stored,
                     'table', r.table_name, NULL, r.table_oid::int8, r.spans, r.digest::text)
                 ON CONFLICT DO NOTHING;
+            ELSIF r.table_name = 'public.directory' AND cardinality(r.key_prefix) < 3 THEN
+                problem := 'the task has searched the entries of many directories';
+            ELSIF r.table_name = 'public.directory' THEN
+                RETURN QUERY SELECT NULL::int8, NULL::int8, r.key_prefix;
             ELSIF r.table_name NOT IN ('public.localized_file', 'public.parallel_file') THEN
                 CONTINUE;
             ELSIF cardinality(r.key_start) = 2 THEN
@@ -82,7 +93,7 @@ $$;
 
 -- The argument of sched.store_file_inputs. A file that the task has created is no input, and one
 -- that it has changed is an input only if it has read it.
-CREATE OR REPLACE FUNCTION sched.file_inputs(in_mount jsonb, in_homes int8[], in_inodes int8[])
+CREATE OR REPLACE FUNCTION sched.file_inputs(in_mount jsonb, in_homes int8[], in_inodes int8[], in_entries jsonb)
 RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (
@@ -95,6 +106,10 @@ BEGIN
             SELECT in_mount ->> 'user' AS owner, p.key AS path, p.value AS how
             FROM jsonb_each_text(in_mount -> 'paths') p
             UNION ALL
+            SELECT e ->> 1, coalesce(fs.child_path(e ->> 2, e ->> 3), e ->> 2),
+                   CASE WHEN e ->> 3 IS NULL THEN 'listing' ELSE 'lookup' END
+            FROM jsonb_array_elements(in_entries) e
+            UNION ALL
             SELECT f.user_name, fs.child_path(f.parent, f.name), 'blocks'
             FROM (SELECT DISTINCT h, i FROM unnest(in_homes, in_inodes) AS x (h, i)) x
             JOIN public.fs_user u ON u.home = coalesce(x.h, u.home)
@@ -103,14 +118,19 @@ BEGIN
             UNION ALL
             SELECT c.owner, c.path, 'blocks' FROM changed c WHERE c.old_inode IN (SELECT unnest(in_inodes))
         ), input AS (
-            SELECT u.owner, u.path, CASE WHEN bool_or(u.how = 'list') THEN 'directory' ELSE 'file' END AS kind
+            SELECT u.owner, u.path, fs.parent_path(u.path) AS folder, split_part(u.path, '/', -1) AS entry,
+                   CASE WHEN bool_or(u.how = 'listing') THEN 'listing'
+                        WHEN bool_or(u.how = 'list') THEN 'directory' ELSE 'file' END AS kind
             FROM used u LEFT JOIN changed c ON c.owner = u.owner AND c.path = u.path
             WHERE starts_with(u.path, '/') GROUP BY u.owner, u.path
             HAVING bool_and(c.path IS NULL OR c.old_inode IS NOT NULL AND u.how <> 'lookup')
         )
-        SELECT jsonb_agg(jsonb_build_array(i.kind, i.path, i.owner, sched.fingerprint(i.kind, i.owner, i.path))
-                         ORDER BY i.owner, i.path)
-        FROM input i);
+        SELECT jsonb_agg(jsonb_build_array(i.kind, i.path, i.owner, CASE i.kind
+                   WHEN 'file' THEN sched.entry_fingerprint(d.kind, d.file_id, d.version, d.size)
+                   ELSE sched.fingerprint(i.kind, i.owner, i.path) END) ORDER BY i.owner, i.path)
+        FROM input i LEFT JOIN public.fs_user u ON u.user_name = i.owner
+        LEFT JOIN public.directory d
+            ON d.home = u.home AND d.user_name = i.owner AND d.parent = i.folder AND d.name = i.entry);
 END
 $$;
 
@@ -119,16 +139,20 @@ CREATE OR REPLACE FUNCTION sched.record_inputs(
     in_pool int4, in_job_id int8, in_task_index int8, in_attempt int4, in_mount jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    homes  int8[];
-    inodes int8[];
-    inputs jsonb;
+    homes   int8[];
+    inodes  int8[];
+    entries jsonb;
+    inputs  jsonb;
 BEGIN
-    SELECT array_agg(x.home), array_agg(x.inode) INTO homes, inodes
+    PERFORM dbos_skip_reads();
+    SELECT array_agg(x.home) FILTER (WHERE x.inode IS NOT NULL), array_agg(x.inode) FILTER (WHERE x.inode IS NOT NULL),
+           jsonb_agg(x.entry) FILTER (WHERE x.entry IS NOT NULL)
+    INTO homes, inodes, entries
     FROM sched.store_table_inputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index, in_attempt) x;
     IF in_mount -> 'paths' = 'null' THEN
         inputs := '[["unknown", "the task has used too many paths"]]';
-    ELSIF in_mount -> 'paths' <> '{}' OR inodes IS NOT NULL THEN
-        inputs := sched.file_inputs(in_mount, homes, inodes);
+    ELSIF in_mount -> 'paths' <> '{}' OR inodes IS NOT NULL OR entries IS NOT NULL THEN
+        inputs := sched.file_inputs(in_mount, homes, inodes, entries);
     END IF;
     IF inputs IS NOT NULL THEN
         PERFORM sched.store_file_inputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index,
@@ -189,6 +213,7 @@ BEGIN
             CONTINUE WHEN present IS NOT DISTINCT FROM earlier;
             change := CASE WHEN present IS NULL THEN 'deleted' WHEN earlier IS NULL THEN 'created'
                            ELSE change END;
+            kind := replace(kind, 'listing', 'directory');
         END IF;
         RETURN NEXT;
     END LOOP;

@@ -50,7 +50,7 @@ DECLARE
 BEGIN
     PERFORM sched.check_keys(in_spec, ARRAY['command', 'script', 'cwd', 'env', 'stdout', 'stderr',
         'cpus', 'memory', 'resources', 'constraints', 'time_limit_s', 'retries', 'requeue',
-        'health', 'umask', 'sandbox', 'atomic', 'review', 'branch'] || others);
+        'health', 'umask', 'sandbox', 'atomic', 'review', 'serializable', 'branch'] || others);
     IF in_spec ?| others THEN
         extra := sched.check_controls(in_spec, in_is_service);
     END IF;
@@ -60,11 +60,13 @@ BEGIN
            x.time_limit_s, x.health, x.umask, coalesce(x.memory, 0) AS memory,
            coalesce(x.cpus, CASE WHEN in_is_service THEN 0 ELSE 1 END) AS cpus,
            coalesce(x.retries, 0) AS retries, coalesce(x.requeue, true) AS requeue, x.branch,
-           nullif(x.atomic OR x.review, false) AS atomic, nullif(x.review, false) AS review
+           nullif(x.atomic OR x.review OR x.serializable, false) AS atomic,
+           nullif(x.review, false) AS review, nullif(x.serializable, false) AS serializable
     INTO s FROM jsonb_to_record(in_spec) AS x (
         command text[], script text, cwd text, env jsonb, stdout text, stderr text, cpus int4,
         memory int8, resources jsonb, constraints text[], time_limit_s float8, retries int4,
-        requeue bool, health jsonb, umask int4, atomic bool, review bool, branch text);
+        requeue bool, health jsonb, umask int4, atomic bool, review bool, serializable bool,
+        branch text);
     PERFORM sched.require(false, c.message) FROM (VALUES
         (array_ndims(s.command) = 1 AND s.command[1] <> ''
             AND NOT in_spec -> 'command' @> '[null]', 'the command is empty'),
@@ -85,10 +87,10 @@ BEGIN
         grants := coalesce(grants, '{}');
     END IF;
     INSERT INTO sched.step (pool, job_id, step, name, command, cwd, cpus, memory, resources, labels,
-                            time_limit_s, retries, requeue, atomic, review, branch, controls)
+                            time_limit_s, retries, requeue, atomic, review, serializable, branch, controls)
     VALUES (in_pool, in_job_id, in_step, in_name, s.command, s.cwd, s.cpus, s.memory,
             sched.check_resources(s.resources), nullif(s.constraints, '{}'), s.time_limit_s,
-            s.retries, s.requeue, s.atomic, s.review, s.branch, extra - 'stdin_base64');
+            s.retries, s.requeue, s.atomic, s.review, s.serializable, s.branch, extra - 'stdin_base64');
     INSERT INTO sched.launch (pool, job_id, step, spec)
     VALUES (in_pool, in_job_id, in_step, jsonb_strip_nulls(jsonb_build_object(
         'command', s.command, 'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
@@ -194,8 +196,8 @@ BEGIN
     SELECT * INTO j FROM jsonb_to_record(in_spec) AS x (
         name text, "user" text, priority int4, throttle int4, shard int4, at timestamptz,
         after int8[], environment jsonb, "array" jsonb, gang int4, tasks jsonb, atomic bool,
-        review bool, hold bool, after_failure int8[], after_any int8[], singleton bool,
-        max_failures int8, preemptible bool, notify text, comment text, steps text);
+        review bool, serializable bool, hold bool, after_failure int8[], after_any int8[],
+        singleton bool, max_failures int8, preemptible bool, notify text, comment text, steps text);
     step_spec := jsonb_strip_nulls(in_spec - ARRAY['name', 'user', 'priority', 'throttle', 'shard',
         'at', 'after', 'environment', 'array', 'gang', 'tasks', 'hold', 'after_failure', 'after_any',
         'singleton', 'max_failures', 'preemptible', 'notify', 'comment']);
@@ -214,7 +216,7 @@ BEGIN
         (j.gang BETWEEN 1 AND 256, 'a gang has from 1 to 256 members'),
         (j.throttle IS NULL OR j.throttle >= 1 AND j.gang IS NULL,
             'the throttle must be at least 1, and a gang has none'),
-        (j.gang IS NULL OR NOT (j.atomic OR j.review),
+        (j.gang IS NULL OR NOT (j.atomic OR j.review OR j.serializable),
             'a gang cannot be atomic; run it in a named branch'),
         (j.max_failures IS NULL OR j.max_failures >= 1 AND j."array" IS NOT NULL,
             'only an array has a limit on failures, which is at least 1'),

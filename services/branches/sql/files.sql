@@ -127,6 +127,21 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION dbos_branch.collect_later(in_home int8, in_user text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO dbos_branch.uncollected VALUES (in_home, in_user) ON CONFLICT DO NOTHING;
+END
+$$;
+
+-- A rebase finishes the entries too, but inside a branch.
+CREATE OR REPLACE FUNCTION dbos_branch.leave_uncollected(in_home int8, in_user text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN;
+END
+$$;
+
 -- Returns the reason of a conflict.
 CREATE OR REPLACE FUNCTION dbos_branch.finish_entry(in_old jsonb, in_new jsonb) RETURNS text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
@@ -135,9 +150,19 @@ DECLARE
     growth int8 := dbos_branch.charged_bytes(in_new) - dbos_branch.charged_bytes(in_old);
     folder text;
     entry  text;
+    holder text;
 BEGIN
     SELECT * INTO e FROM jsonb_to_record(coalesce(in_new, in_old))
         AS x (home int8, user_name text, parent text, name text);
+    -- The holder may have read the file, and not yet have written it.
+    IF in_old IS NOT NULL AND (in_new IS NULL OR in_new -> 'file_id' <> in_old -> 'file_id'
+                               OR in_new -> 'version' <> in_old -> 'version') THEN
+        holder := dbos_branch.lock_holder(e.home, e.user_name, (in_old ->> 'file_id')::int8, NULL, 0,
+                                          9223372036854775807, true);
+        IF holder IS NOT NULL THEN
+            RETURN format('the trunk holds a lock on it (%s)', holder);
+        END IF;
+    END IF;
     IF growth <> 0 THEN
         PERFORM dbos_branch.charge(e.home, e.user_name, growth);
     END IF;
@@ -152,7 +177,7 @@ BEGIN
         -- A mount of the trunk may have the file open, so it is detached at the trunk's epoch.
         entry := lpad(fs.lock_tree(e.home, e.user_name)::text, 19, '0') || substring(e.name, 20);
         PERFORM fs.move_entry(e.home, e.user_name, '~', e.name, '~', entry) WHERE entry <> e.name;
-        INSERT INTO dbos_branch.uncollected VALUES (e.home, e.user_name) ON CONFLICT DO NOTHING;
+        PERFORM dbos_branch.collect_later(e.home, e.user_name);
     ELSIF starts_with(e.parent, '/') AND e.parent <> '/' THEN
         folder := fs.parent_path(e.parent);
         entry := split_part(e.parent, '/', -1);

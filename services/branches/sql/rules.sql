@@ -7,6 +7,7 @@ LANGUAGE sql STABLE AS $$
         ('dbos_branch.effect', 'live', NULL, 'dbos_branch.* public.service_migration'),
         ('dbos_branch.effect', 'empty', NULL, 'dbos_branch.effect'),
         ('dbos_branch.effect', 'finish', 'run_effect', 'dbos_branch.effect'),
+        ('dbos_branch.effect', 'record', 'record_merge', 'dbos_branch.merge'),
 
         ('provenance.data_right', 'live', NULL, 'provenance.*'),
         ('governance.opt_out', 'live', NULL, 'governance.*'),
@@ -16,7 +17,11 @@ LANGUAGE sql STABLE AS $$
         ('fs.tree', 'merged', NULL,
             'fs.* public.fs_user public.directory public.localized_file public.parallel_file'),
         ('fs.tree', 'private', NULL, 'fs.tree fs.quota'),
-        ('fs.tree', 'empty', NULL, 'fs.mount fs.handle fs.file_lock'),
+        ('fs.tree', 'empty', NULL, 'fs.mount fs.handle fs.file_lock dbos_branch.locked_file'),
+        ('fs.tree', 'lock', 'check_lock', 'dbos_branch.locked_file'),
+        -- Each change of a file's blocks also changes its entry.
+        ('fs.tree', 'unvalidated', NULL,
+            'public.localized_file public.parallel_file fs.block_claim fs.block_permit'),
         ('fs.tree', 'resolve', 'resolve_directory', 'public.directory'),
         ('fs.tree', 'resolve', 'resolve_root', 'fs.root'),
         ('fs.block_claim', 'resolve', 'resolve_claim', 'fs.block_claim fs.block_permit'),
@@ -24,6 +29,8 @@ LANGUAGE sql STABLE AS $$
         ('fs.tree', 'finish', 'finish_tree', 'fs.tree'),
         ('fs.tree', 'substitute', 'check_directory', 'public.dbfs_check_directory'),
         ('fs.tree', 'substitute', 'set_quota', 'fs.set_quota'),
+        ('fs.tree', 'substitute', 'note_lock', 'fs.note_lock'),
+        ('fs.tree', 'substitute', 'leave_uncollected', 'dbos_branch.collect_later'),
 
         ('mq.shard', 'live', NULL, 'mq.* mq_core.* public.mailbox public.message'),
         ('mq.shard', 'substitute', 'send_at', 'mq.send_at'),
@@ -37,6 +44,7 @@ LANGUAGE sql STABLE AS $$
         ('sched.pool', 'live', NULL, 'sched.* public.worker public.task'),
         ('sched.pool', 'merged', NULL, 'sched.job sched.step sched.launch sched.task sched.edge'),
         ('sched.pool', 'merged', NULL, 'sched.environment sched.request sched.job_owner sched.input'),
+        ('sched.pool', 'unvalidated', NULL, 'sched.*'),
         ('sched.pool', 'empty', NULL, 'sched.caller'),
         ('sched.pool', 'finish', 'finish_job', 'sched.job'),
         ('sched.pool', 'substitute', 'defers_jobs', 'sched.in_explicit_transaction'),

@@ -21,9 +21,14 @@ impl Conflict {
         let cause = error
             .as_db_error()
             .filter(|cause| cause.code().code() == sqlstate::MERGE_CONFLICT);
-        let listed: Option<Vec<Value>> =
-            cause.and_then(|cause| serde_json::from_str(cause.detail()?).ok());
-        let mut all: Vec<Self> = listed.into_iter().flatten().map(Self::new).collect();
+        let detail = cause.and_then(|cause| cause.detail());
+        detail.map(Self::listed).unwrap_or_default()
+    }
+
+    /// From the kernel's JSON list.
+    pub(crate) fn listed(text: &str) -> Vec<Self> {
+        let rows: Vec<Value> = serde_json::from_str(text).unwrap_or_default();
+        let mut all: Vec<Self> = rows.into_iter().map(Self::new).collect();
         if all.iter().any(|one| one.text("path").starts_with('/')) {
             all.retain(|one| {
                 !BLOCK_TABLES.contains(&one.text("table")) && !one.text("path").starts_with('~')
@@ -39,11 +44,20 @@ impl Conflict {
         {
             row["user"] = key["user_name"].clone();
             row["path"] = json!(format!("{}/{name}", parent.trim_end_matches('/')));
+        } else if row["table"] == "fs.root" && key.is_object() {
+            row["user"] = key["user_name"].clone();
+            row["path"] = json!("/");
         }
         Self(row)
     }
 
-    fn text(&self, field: &str) -> &str {
+    /// True if a process of the trunk holds a lock on a file. It may be about to end.
+    pub(crate) fn is_lock(&self) -> bool {
+        self.text("reason").starts_with("the trunk holds a lock")
+    }
+
+    /// Empty if the field is missing.
+    pub fn text(&self, field: &str) -> &str {
         self.0[field].as_str().unwrap_or_default()
     }
 }
@@ -53,6 +67,7 @@ impl fmt::Display for Conflict {
         let [table, path, user, reason] =
             ["table", "path", "user", "reason"].map(|field| self.text(field));
         match &self.0["key"] {
+            _ if table == "dbos_branch.locked_file" => f.write_str(reason),
             Value::Null => write!(f, "{table}: {reason}"),
             key if path.is_empty() => write!(f, "{table} {key}: {reason}"),
             _ => write!(f, "{path} of {user}: {reason}"),

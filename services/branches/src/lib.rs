@@ -30,13 +30,20 @@ macro_rules! sql {
 /// The service's migrations and procedures. Only a superuser installs them, and only on the kernel.
 pub const SERVICE: Service = Service {
     name: "branches",
-    tables: &["dbos_branch.effect", "dbos_branch.uncollected"],
-    migrations: &[sql!("0001_tables.sql"), sql!("0002_rollback.sql")],
+    tables: &[
+        "dbos_branch.effect",
+        "dbos_branch.uncollected",
+        "dbos_branch.locked_file",
+        "dbos_branch.merge",
+    ],
+    migrations: &[sql!("0001_tables.sql"), sql!("0002_locks_and_merges.sql")],
     procedures: &[
         sql!("messages.sql"),
         sql!("jobs.sql"),
+        sql!("locks.sql"),
         sql!("files.sql"),
         sql!("diff.sql"),
+        sql!("merges.sql"),
         sql!("rules.sql"),
     ],
     replaceable: &[],
@@ -97,6 +104,17 @@ pub async fn merge(
         )
         .await?;
     Ok(row.get(0))
+}
+
+/// Every conflict and broken constraint that a merge would meet now. It changes nothing.
+pub async fn check(
+    client: &Client,
+    name: &str,
+    is_serializable: bool,
+) -> Result<Vec<Conflict>, tokio_postgres::Error> {
+    let sql = "SELECT dbos_check_merge($1, $2)::text";
+    let row = client.query_one(sql, &[&name, &is_serializable]).await?;
+    Ok(Conflict::listed(row.get(0)))
 }
 
 pub async fn discard(client: &Client, name: &str) -> Result<(), tokio_postgres::Error> {

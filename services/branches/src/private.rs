@@ -3,7 +3,7 @@
 //! Each statement here may be repeated. A merge ends its branch, so it takes effect at most once.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dbos_client::{Login, Params, Row};
 use dbos_operation::{TRY_AGAIN, UNKNOWN, code_of, db};
@@ -15,6 +15,8 @@ use crate::{Conflict, LIFETIME_MAX, MERGE_SETTINGS};
 /// A command runs at most so often because of conflicts. `sched.next_state` has the same bound.
 pub const CONFLICTS_MAX: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// For a lock on a file. The kernel waits as long for its own locks.
+const LOCK_WAIT_MAX: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a statement has failed for good.
@@ -23,6 +25,8 @@ pub struct Refusal {
     /// Empty if the connection was lost.
     pub sqlstate: String,
     pub message: String,
+    /// The merge has met a lock that the trunk holds on a file.
+    is_locked: bool,
 }
 
 impl Refusal {
@@ -32,6 +36,7 @@ impl Refusal {
             sqlstate::MERGE_CONFLICT,
             sqlstate::UNIQUE_VIOLATION,
             sqlstate::FOREIGN_KEY_VIOLATION,
+            sqlstate::LOCK_NOT_AVAILABLE,
         ]
         .contains(&&*self.sqlstate)
     }
@@ -39,15 +44,18 @@ impl Refusal {
     fn may_pass(&self) -> bool {
         let code = &*self.sqlstate;
         let is_lost = code.is_empty() || code.starts_with("08") || code.starts_with("57P");
-        is_lost || [TRY_AGAIN, UNKNOWN].contains(&code_of(code)) && !code.starts_with("53")
+        let is_passing = [TRY_AGAIN, UNKNOWN].contains(&code_of(code)) && !code.starts_with("53");
+        is_lost || is_passing && !self.is_conflict()
     }
 }
 
 impl From<tokio_postgres::Error> for Refusal {
     fn from(error: tokio_postgres::Error) -> Self {
+        let conflicts = Conflict::all_of(&error);
         Self {
             sqlstate: error.code().map_or("", |code| code.code()).to_owned(),
-            message: Conflict::all_of(&error)
+            is_locked: conflicts.iter().any(Conflict::is_lock),
+            message: conflicts
                 .first()
                 .map_or_else(|| db::describe(&error), Conflict::to_string),
         }
@@ -58,6 +66,7 @@ impl From<std::io::Error> for Refusal {
     fn from(error: std::io::Error) -> Self {
         Self {
             sqlstate: String::new(),
+            is_locked: false,
             message: error.to_string(),
         }
     }
@@ -97,6 +106,20 @@ impl Session {
         }
     }
 
+    /// As [`Session::run`], for a statement that merges. It waits for the trunk's locks on files.
+    pub async fn merge(&mut self, sql: &str, params: Params<'_>) -> Result<Vec<Row>, Refusal> {
+        let deadline = Instant::now() + LOCK_WAIT_MAX;
+        loop {
+            let began = Instant::now();
+            match self.run(sql, params).await {
+                Err(refusal) if refusal.is_locked && began < deadline && (self.may_retry)() => {}
+                result => return result,
+            }
+            // A try locks rows, so the holder gets most of the time.
+            tokio::time::sleep(RETRY_PAUSE + 2 * began.elapsed()).await;
+        }
+    }
+
     async fn run_once(&mut self, sql: &str, params: Params<'_>) -> Result<Vec<Row>, Refusal> {
         let client = match self.client.take() {
             Some(client) => client,
@@ -114,6 +137,7 @@ impl Session {
         let (client, driver) = connected.map_err(|error| Refusal {
             sqlstate: error.sqlstate().unwrap_or_default().to_owned(),
             message: error.to_string(),
+            is_locked: false,
         })?;
         tokio::spawn(driver);
         client.batch_execute(MERGE_SETTINGS).await?;

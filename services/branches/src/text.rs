@@ -30,9 +30,14 @@ pub async fn read(client: &Client, user: &str, path: &str) -> Result<Option<Stri
             .zip(data.unwrap_or_default())
             .for_each(|(place, byte)| *place = *byte);
     }
-    Ok(String::from_utf8(content)
+    Ok(decoded(content))
+}
+
+/// None unless the content is text.
+pub fn decoded(content: Vec<u8>) -> Option<String> {
+    String::from_utf8(content)
         .ok()
-        .filter(|text| !text.contains('\0')))
+        .filter(|text| !text.contains('\0'))
 }
 
 /// The hunks of a unified diff.

@@ -399,7 +399,7 @@ impl State {
             name: name.into(),
             ..inode
         };
-        let Ok(Some(leased)) = self.volume.lease_directory(leases, &there, &[]).await else {
+        let Ok(Some(leased)) = self.request_lease(leases, &there, &[]).await else {
             return self.promises.withdraw(moved.lease).await;
         };
         passing.leases.push(leased.lease.id);

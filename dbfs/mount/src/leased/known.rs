@@ -287,8 +287,8 @@ impl Known {
         }
     }
 
-    /// Adds the directory `own`, whose lease was just granted.
-    pub fn add(&mut self, own: &Inode, leased: &LeasedDirectory) {
+    /// Adds the directory `own`, whose lease was just granted, and with `has_page` its first entries.
+    pub fn add(&mut self, own: &Inode, leased: &LeasedDirectory, has_page: bool) {
         let now = Instant::now();
         let directory = Directory {
             lease: leased.lease,
@@ -313,7 +313,9 @@ impl Known {
         self.directories.insert(own.number, directory);
         if let Some(ticket) = self.ticket(own.number) {
             let is_end = leased.entries.len() < Volume::FIRST_PAGE;
-            self.learn_page(&ticket, "", &leased.entries, is_end);
+            if has_page {
+                self.learn_page(&ticket, "", &leased.entries, is_end);
+            }
             leased
                 .own
                 .iter()
@@ -399,7 +401,7 @@ mod tests {
             entries,
         };
         let mut known = Known::default();
-        known.add(&inode(0), &leased);
+        known.add(&inode(0), &leased, true);
         known.directories.get_mut(&0).unwrap().lease.until += Duration::from_secs(60);
         for entry in &leased.entries {
             assert_ne!(known.child(0, &entry.name), Some(None), "{}", entry.name);

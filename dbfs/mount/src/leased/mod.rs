@@ -6,6 +6,8 @@
 //!
 //! Without such a lease, each row that is read gets a lease of its own, and Linux caches nothing. That is
 //! the case while other clients change the directory (`pauses`).
+//!
+//! In a branch, the mount reads only the names that programs use, because a merge may compare them.
 
 mod change;
 mod known;
@@ -13,8 +15,8 @@ mod pauses;
 
 use std::time::{Duration, Instant};
 
-use dbfs::posix::{Inode, Volume};
-use dbos_client::LeaseId;
+use dbfs::posix::{Inode, LeasedDirectory, Volume};
+use dbos_client::{LeaseId, RangeLeases};
 use fuser::asynchronous::Result;
 use futures::future::join_all;
 
@@ -46,7 +48,7 @@ impl State {
         let next_page = lock(&self.known).live(directory).and_then(|own| {
             own.misses += 1;
             let is_due = own.misses % MISSES_PER_PAGE == 0 && own.size() < NAMES_MAX / 2;
-            own.listed.clone().filter(|_| is_due)
+            own.listed.clone().filter(|_| is_due && !self.records_reads)
         });
         if let Some(after) = next_page {
             self.read_page(directory, &after, Volume::PAGE).await?;
@@ -152,8 +154,7 @@ impl State {
             return;
         };
         let leased = match self
-            .volume
-            .lease_directory(leases, directory, claim.as_slice())
+            .request_lease(leases, directory, claim.as_slice())
             .await
         {
             Ok(Some(leased)) => leased,
@@ -170,11 +171,26 @@ impl State {
                 && !known.pauses.is_surprise(leased.lease.id)
                 && !known.directories.contains_key(&directory.number)
             {
-                known.add(leased.own.as_ref().unwrap_or(directory), &leased);
+                let has_page = !self.records_reads || claim.is_some();
+                known.add(leased.own.as_ref().unwrap_or(directory), &leased, has_page);
                 return known.pauses.granted(directory.number);
             }
         }
         leases.give_back(&[leased.lease.id]).await;
+    }
+
+    async fn request_lease(
+        &self,
+        leases: &RangeLeases,
+        directory: &Inode,
+        kept: &[LeaseId],
+    ) -> dbos_client::Result<Option<LeasedDirectory>> {
+        let volume = &self.volume;
+        if self.records_reads {
+            volume.lease_unread_directory(leases, directory, kept).await
+        } else {
+            volume.lease_directory(leases, directory, kept).await
+        }
     }
 
     /// Renews the leases that are in use, and gives back the others.

@@ -140,10 +140,10 @@ impl Atomic {
             name,
             &self.is_reviewed,
         ];
-        match trunk.run(COMMIT, params).await {
+        match trunk.merge(COMMIT, params).await {
             // A try whose response was lost may have committed while this one waited for its locks.
             Err(refusal) if refusal.sqlstate == sqlstate::UNDEFINED_OBJECT => {
-                trunk.run(COMMIT, params).await.map(drop)
+                trunk.merge(COMMIT, params).await.map(drop)
             }
             result => result.map(drop),
         }

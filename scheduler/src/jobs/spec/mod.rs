@@ -29,6 +29,8 @@ pub use submission::{Submission, directory, no_command, read_text, with_user};
 const BYTES_MAX: u64 = 4 << 20;
 /// An entry of `env` that says that the user has named `cwd`. The worker removes it.
 pub(crate) const NAMED_DIRECTORY: &str = "DBOS_TASK_CWD";
+/// An entry of `env` that stands for the key `serializable`. It is never submitted.
+const SERIALIZABLE: &str = "serializable=";
 
 /// A job. It has one task, unless one of `array`, `gang` and `tasks` is set.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -231,13 +233,21 @@ impl TaskSpec {
         self.set_variable(NAMED_DIRECTORY, "named");
     }
 
+    /// Makes the task atomic. Its merge then also conflicts if something that it has read has changed.
+    pub fn make_serializable(&mut self) {
+        self.isolation.get_or_insert(Isolation::Atomic);
+        self.set_variable(SERIALIZABLE, "");
+    }
+
     fn fields(&self) -> Map<String, Value> {
         let time_limit_s = self.time_limit.map(|limit| limit.as_secs_f64());
+        let mut env = self.env.clone();
+        let serializable = env.remove(SERIALIZABLE).map(|_| true);
         present([
             ("command", unless_empty(json!(self.command))),
             ("script", json!(self.script)),
             ("cwd", json!(self.cwd)),
-            ("env", unless_empty(json!(self.env))),
+            ("env", unless_empty(json!(env))),
             ("stdout", json!(self.stdout)),
             ("stderr", json!(self.stderr)),
             ("cpus", json!(self.cpus)),
@@ -249,6 +259,7 @@ impl TaskSpec {
             ("requeue", json!(self.requeue)),
             ("umask", json!(self.umask)),
             ("sandbox", json!(self.sandbox)),
+            ("serializable", json!(serializable)),
             match &self.isolation {
                 None => ("atomic", Value::Null),
                 Some(Isolation::Atomic) => ("atomic", json!(true)),

@@ -17,7 +17,7 @@ const OPTIONS = { presentOnly: true, pace: "scan" };
 const CHANGE = {
   title: "Change",
   cell: ({ action }) =>
-    badge(action, /^delete/.test(action) ? "bad" : /^(insert|create)/.test(action) ? "good" : "busy"),
+    badge(action, /^(delete|drop)/.test(action) ? "bad" : /^(insert|create)/.test(action) ? "good" : "busy"),
 };
 
 /** @returns {Page} */
@@ -77,6 +77,51 @@ function rowPanels(name) {
 }
 
 /**
+ * What has changed of a file besides its name and size.
+ * @param {Row} row
+ * @returns {string}
+ */
+function details(row) {
+  const facts = [];
+  if (row.action === "renamed" && row.content_changed !== false) facts.push("written");
+  if (row.action !== "created" && row.action !== "deleted") {
+    for (const field of ["mode", "uid", "gid"]) {
+      const [before, after] = [row[`old_${field}`], row[`new_${field}`]].map((value) =>
+        value === null ? "unset" : Number(value).toString(field === "mode" ? 8 : 10),
+      );
+      if (before !== after) facts.push(`${field} ${before} to ${after}`);
+    }
+  }
+  if (row.new_xattrs !== null) facts.push(`attributes ${row.old_xattrs} to ${row.new_xattrs}`);
+  return format.printable(facts.join(", "));
+}
+
+/**
+ * @param {string} name
+ * @returns {View}
+ */
+function conflictPanel(name) {
+  return listPanel("Conflicts", {
+    query: "branches/conflicts",
+    params: (offset) => [name, offset],
+    options: OPTIONS,
+    columns: [
+      {
+        title: "Table or file",
+        kind: "text",
+        cell: (row) =>
+          format.printable(row.path === null ? row.table_name : `${row.path} of ${row.user_name}`),
+      },
+      textColumn("Reason", "reason"),
+      { title: "At the base", kind: "text", cell: (row) => code(row.base_row) },
+      { title: "In the branch", kind: "text", cell: (row) => code(row.branch_row) },
+      { title: "On the trunk", kind: "text", cell: (row) => code(row.trunk_row) },
+    ],
+    empty: empty("The trunk has changed nothing that the branch has changed."),
+  });
+}
+
+/**
  * @param {string} name
  * @returns {View[]}
  */
@@ -99,6 +144,7 @@ function filePanels(name) {
       textColumn("User", "user_name"),
       numberColumn("Size before", "old_size", format.bytes),
       numberColumn("Size after", "new_size", format.bytes),
+      { title: "Other changes", kind: "text", cell: details },
     ],
     empty: empty("No file has changed."),
   });
@@ -140,10 +186,14 @@ export function branchPage() {
     empty: empty("No message or job waits for the merge."),
   });
   const schema = query("branches/schema", [name], OPTIONS);
-  const warning = schema.rows?.length
-    ? panel("The schema has changed, so this branch cannot be merged", schema, (rows) =>
-        table([textColumn("Object", "object")], rows),
-      )
+  /** @type {Column[]} */
+  const columns = [
+    CHANGE,
+    textColumn("Object", "object"),
+    { title: "Definition", kind: "text", cell: (row) => code(row.differences) },
+  ];
+  const objects = schema.rows?.length
+    ? panel("Schema", schema, (rows) => table(columns, rows))
     : nothing;
   const done = () => location.assign(href("branches"));
   const merge = actionButton(
@@ -160,7 +210,7 @@ export function branchPage() {
     title: name,
     section: "branches",
     trail: [link("Branches", "branches")],
-    actions: [warning === nothing ? merge : nothing, drop],
-    body: [warning, ...rowPanels(name), ...filePanels(name), effects],
+    actions: [merge, drop],
+    body: [objects, ...rowPanels(name), ...filePanels(name), effects, conflictPanel(name)],
   };
 }

@@ -96,7 +96,11 @@ impl Undo {
         };
         let login = text(event, 7).zip(self.task_prefix.as_deref());
         let is_task = login.is_some_and(|(login, prefix)| login.starts_with(prefix));
-        (is(&self.request.user, 7) || is_task) && is(&self.request.job, 8)
+        let is_of_job = is(&self.request.job, 8);
+        let is_chosen = self.transactions.as_ref().map_or(is_of_job, |merges| {
+            merges.contains(&event.get(6)) || is_of_job && self.request.job.is_some()
+        });
+        (is(&self.request.user, 7) || is_task) && is_chosen
     }
 }
 

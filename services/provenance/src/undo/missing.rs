@@ -76,6 +76,7 @@ impl Undo {
                     job,
                     &self.task_prefix,
                     &self.request.workflow,
+                    &self.transactions,
                 ],
             )
             .await?;

@@ -1,4 +1,4 @@
-//! Reverts what a user, a job or a workflow has written.
+//! Reverts what a user, a job, a workflow or a merge has written.
 //!
 //! [`Undo::load`] reads the actor's events and reduces them to one change per row. Those events
 //! cannot change any more. [`Undo::preview`] and [`Undo::revert`] each compare the changes with the
@@ -8,6 +8,7 @@ mod apply;
 mod change;
 mod files;
 mod later;
+mod merges;
 mod missing;
 mod report;
 mod statements;
@@ -20,6 +21,7 @@ use tokio_postgres::error::SqlState;
 
 use change::{Change, State};
 use files::{Files, Step};
+pub use merges::Merge;
 pub use report::Report;
 use table::Table;
 
@@ -88,6 +90,8 @@ pub struct Request {
     /// As `POOL/ID`.
     pub job: Option<String>,
     pub workflow: Option<String>,
+    /// Their writes count as those of `job`. Without a job, no others count.
+    pub merges: Vec<Merge>,
     pub since: SystemTime,
     pub until: Option<SystemTime>,
     /// Empty for all tables.
@@ -106,6 +110,8 @@ pub struct Undo {
     request: Request,
     /// How the logins of the user's tasks begin.
     task_prefix: Option<String>,
+    /// Of [`Request::merges`]. None without any.
+    transactions: Option<Vec<i64>>,
     /// The oids of [`Request::tables`].
     wanted: Vec<u32>,
     tables: Vec<Table>,
@@ -125,7 +131,9 @@ impl Undo {
             let message = "the period is empty: --since must be before --until and in the past";
             return Err(Error::Refused(message.into()));
         }
+        let transactions = request.merges.iter().map(|merge| merge.transaction_id);
         let mut undo = Self {
+            transactions: (!request.merges.is_empty()).then(|| transactions.collect()),
             task_prefix: client
                 .query_one(TASK_PREFIX, &[&request.user])
                 .await?
@@ -137,6 +145,10 @@ impl Undo {
             files: None,
             base: Report::default(),
         };
+        for object in undo.request.merges.iter().flat_map(|merge| &merge.objects) {
+            let note = format!("the merge's change of {object} is not reverted");
+            undo.base.notes.push(note);
+        }
         undo.find_tables(client, until).await?;
         if !undo.tables.is_empty() {
             undo.read_changes(client, until).await?;
@@ -171,6 +183,7 @@ impl Undo {
                     job,
                     &self.task_prefix,
                     &self.request.workflow,
+                    &self.transactions,
                 ],
             )
             .await?;
@@ -223,7 +236,16 @@ impl Undo {
         Ok(client
             .query(
                 CHANGES,
-                &[since, &until, user, job, &self.task_prefix, workflow, &oids],
+                &[
+                    since,
+                    &until,
+                    user,
+                    job,
+                    &self.task_prefix,
+                    workflow,
+                    &self.transactions,
+                    &oids,
+                ],
             )
             .await?)
     }

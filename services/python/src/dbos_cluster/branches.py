@@ -32,6 +32,10 @@ class Branch:
         """The messages and jobs that wait for the merge."""
         return self._session.call_rows("dbos_branch.effects", self.name)
 
+    def conflicts(self) -> list[Row]:
+        """What the trunk has changed too, with `base_row`, `branch_row` and `trunk_row`."""
+        return self._session.call_rows("dbos_branch.conflicts", self.name)
+
     def merge(self, *, serializable: bool = False) -> int:
         """Returns the number of merged rows. A conflict has the SQLSTATE DB013."""
         return int(self._session.value("SELECT dbos_merge_branch($1, $2)", self.name, serializable))

@@ -1,16 +1,18 @@
 //! `dbos branch`, and the flag `--branch`.
 
 mod diff;
+mod merge;
+mod rebase;
+mod sides;
 
 use std::time::Duration;
 
-use branches::{Conflict, failure};
+use branches::failure;
 use clap::{Args, Subcommand};
-use cli_console::exit::tell;
 use cli_console::output::{report, waiting};
 use cli_console::{TargetArgs, block_on, table};
-use dbos_operation::{Failure, Result, UNKNOWN, db, service};
-use dbos_text::{escape, times};
+use dbos_operation::{Failure, Result, db, service};
+use dbos_text::times;
 use indicatif::HumanBytes;
 use serde_json::{Value, json};
 use tokio_postgres::Client;
@@ -45,13 +47,9 @@ enum Command {
     /// Show the rows and files that a branch has changed, and what waits for its merge
     Diff(diff::DiffArgs),
     /// Apply a branch to the trunk in one transaction, or list the conflicts and change nothing
-    Merge {
-        /// Its name
-        branch: String,
-        /// Also refuse if the trunk has changed something that the branch has read
-        #[arg(long)]
-        serializable: bool,
-    },
+    Merge(merge::MergeArgs),
+    /// Move a branch's changes to today's trunk, and resolve their conflicts
+    Rebase(rebase::RebaseArgs),
     /// Remove a branch with all its changes
     #[command(visible_alias = "rm")]
     Drop {
@@ -89,7 +87,12 @@ fn lifetime(text: &str) -> Result<Duration, String> {
 pub async fn run(args: BranchArgs) -> Result<()> {
     let (client, as_json) = (&db::connect_to(&args.target).await?, args.json);
     let is_installed = branches::require_kernel(client).await?;
-    if !is_installed && matches!(args.command, Command::Create { .. } | Command::Diff(_)) {
+    if !is_installed
+        && matches!(
+            args.command,
+            Command::Create { .. } | Command::Diff(_) | Command::Rebase(_)
+        )
+    {
         branches::install(&service::client(&args.target).await?).await?;
     }
     client.batch_execute(branches::MERGE_SETTINGS).await?;
@@ -118,18 +121,8 @@ pub async fn run(args: BranchArgs) -> Result<()> {
             )?;
         }
         Command::Diff(wanted) => diff::run(client, &wanted, &args.target, as_json).await?,
-        Command::Merge {
-            branch,
-            serializable,
-        } => {
-            let merged = waiting("merging", branches::merge(client, &branch, serializable)).await;
-            let rows = merged.map_err(|error| not_merged(&branch, error, as_json))?;
-            report(
-                as_json,
-                json!({"merged": branch, "rows": rows}),
-                format!("branch {branch} is merged"),
-            );
-        }
+        Command::Merge(wanted) => merge::run(client, &wanted, as_json).await?,
+        Command::Rebase(wanted) => rebase::run(client, &wanted, &args.target, as_json).await?,
         Command::Drop { branch } => {
             let text = "waiting for the branch's open transactions";
             waiting(text, branches::discard(client, &branch))
@@ -145,29 +138,19 @@ pub async fn run(args: BranchArgs) -> Result<()> {
     Ok(())
 }
 
-/// Prints the conflicts.
-fn not_merged(branch: &str, error: tokio_postgres::Error, as_json: bool) -> Failure {
-    let conflicts = Conflict::all_of(&error);
-    if error.code().is_none() {
-        return Failure::with_code(
-            UNKNOWN,
-            format!("outcome unknown: {}", db::describe(&error)),
-        )
-        .hint("run the command again: if the branch no longer exists, it was merged");
-    } else if conflicts.is_empty() {
-        return failure(error);
-    }
-    for conflict in &conflicts {
-        if as_json {
-            println!("{}", json!({"conflict": conflict.0}));
-        } else {
-            tell(format!("conflict: {}", escape::line(&conflict.to_string())));
-        }
-    }
-    Failure::new(format!(
-        "branch {branch} conflicts with the trunk, so nothing was merged (DB013)"
-    ))
-    .hint("at most 100 conflicts are listed; drop the branch, and repeat its work in a new one")
+fn field<'r>(row: &'r Value, name: &str) -> &'r str {
+    row[name].as_str().unwrap_or_default()
+}
+
+/// True if what the user has typed is the qualified name, or that of a table in the schema `public`.
+fn names_table(typed: &str, qualified: &str) -> bool {
+    qualified == typed || qualified.strip_prefix("public.") == Some(typed)
+}
+
+/// False unless `top` is an absolute path.
+fn is_at_or_below(path: &str, top: &str) -> bool {
+    let rest = path.strip_prefix(top.trim_end_matches('/'));
+    top.starts_with('/') && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The rows of a query as JSON objects.

@@ -107,14 +107,17 @@ pub struct BatchArgs {
     #[arg(long, value_name = "N")]
     pub shard: Option<i32>,
     /// Commit each task's files, rows, messages and jobs together with its success, or not at all.
-    /// It implies --sandbox, as the next two options do
+    /// It implies --sandbox, as the next three options do
     #[arg(long)]
     pub atomic: bool,
     /// As --atomic, but leave each task's changes in a branch for `dbos branch diff` and `merge`
     #[arg(long)]
     pub review: bool,
+    /// As --atomic, and run a task again if something that it has read has changed meanwhile
+    #[arg(long)]
+    pub serializable: bool,
     /// Run in this branch
-    #[arg(long, conflicts_with_all = ["atomic", "review"])]
+    #[arg(long, conflicts_with_all = ["atomic", "review", "serializable"])]
     pub branch: Option<String>,
     #[command(flatten)]
     pub task: TaskArgs,
@@ -143,7 +146,7 @@ pub struct SubmitArgs {
 pub struct RunArgs {
     /// Connect the command to this standard input and output, or to this terminal. Nothing is stored
     #[arg(short = 'i', long, conflicts_with_all = ["array", "gang", "file", "input", "output", "error",
-          "stdin", "retries", "atomic", "review", "json"])]
+          "stdin", "retries", "atomic", "review", "serializable", "json"])]
     pub interactive: bool,
     /// Exit with 0 even if a pipe or file has received truncated output, or that of several attempts
     #[arg(long)]

@@ -5,7 +5,7 @@ use dbos_operation::Result;
 use dbos_text::escape;
 use serde_json::Value;
 
-const FIELDS: [&str; 30] = [
+const FIELDS: [&str; 31] = [
     "name",
     "state",
     "kind",
@@ -24,6 +24,7 @@ const FIELDS: [&str; 30] = [
     "not_before",
     "atomic",
     "review",
+    "serializable",
     "branch",
     "held",
     "preemptible",

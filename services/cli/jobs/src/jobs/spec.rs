@@ -60,6 +60,9 @@ impl BatchArgs {
         options.task.isolation = (self.branch.clone().map(Isolation::Branch))
             .or(self.review.then_some(Isolation::Review))
             .or(self.atomic.then_some(Isolation::Atomic));
+        if self.serializable {
+            options.task.make_serializable();
+        }
         if options.task.isolation.is_some() {
             options.task.sandbox.get_or_insert_default();
         }

@@ -263,9 +263,12 @@ pub struct ConsumeArgs {
     #[command(flatten)]
     pub consumer: ConsumerArgs,
     /// Run the command in a sandbox, and commit its files, rows, messages and jobs together with
-    /// the acknowledgement. The next three options need it
+    /// the acknowledgement. The next four options need it
     #[arg(long)]
     pub atomic: bool,
+    /// Run the command again if something that it has read has changed meanwhile
+    #[arg(long, requires = "atomic")]
+    pub serializable: bool,
     #[command(flatten)]
     pub grants: cli_console::GrantArgs,
     /// The program and its arguments. A single argument with spaces is a shell command line

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use branches::{CONFLICTS_MAX, PrivateBranch, Refusal, Session};
 use cli_console::TargetArgs;
-use dbos_client::Login;
+use dbos_client::{Login, Params};
 use dbos_operation::{Failure, Result, Servers, db, service};
 use ipc::mq::{Broker, Delivery, PAYLOAD_BYTES_MAX};
 use scheduler::jobs::agent::{Finished, LocalSandbox};
@@ -22,12 +22,15 @@ const LIFETIME: Duration = Duration::from_secs(7 * 86_400);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 const COMMIT: &str = "SELECT dbos_merge_branch($1), mq.ack($2), \
     CASE WHEN $3::text IS NULL THEN false ELSE mq.reply($3, $4) END";
+/// The merge then compares the reads if `$2`, or if the command has taken a lock.
+const GUARD: &str = "SELECT dbos_guard_branch($1, $2)";
 const DROP_EARLIER: &str =
     "SELECT dbos_drop_branch(name) FROM dbos.branches WHERE starts_with(name, $1)";
 
 pub struct Atomic {
     sandbox: LocalSandbox,
     logins: Vec<Login>,
+    is_serializable: bool,
 }
 
 pub enum Outcome {
@@ -76,6 +79,7 @@ impl Atomic {
         Ok(Some(Self {
             sandbox,
             logins: service::servers(&target.urls()?)?.logins().to_vec(),
+            is_serializable: args.serializable,
         }))
     }
 
@@ -136,10 +140,17 @@ impl Atomic {
         if !finished.status.success() {
             return Ok(Outcome::Ended(finished));
         }
+        let params: Params<'_> = &[&branch.name, &self.is_serializable];
+        if let Err(refusal) = branch.trunk.run(GUARD, params).await
+            // A node that is not upgraded yet lacks the function.
+            && (self.is_serializable || refusal.sqlstate != sqlstate::UNDEFINED_FUNCTION)
+        {
+            return Ok(Outcome::NotMerged(refusal));
+        }
         is_committing.set(true);
         let committed = branch
             .trunk
-            .run(
+            .merge(
                 COMMIT,
                 &[&branch.name, &delivery.receipt, &token, &finished.output],
             )

@@ -1,7 +1,7 @@
 //! `dbos provenance undo`.
 
 use std::io::IsTerminal;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use clap::{Args, ValueEnum};
 use cli_console::exit::tell;
@@ -9,10 +9,12 @@ use cli_console::output::{confirmed, late_spinner};
 use cli_console::{TargetArgs, table};
 use dbos_operation::{Failure, Result, UNKNOWN, db};
 use dbos_text::{escape, times};
-use provenance::undo::{Error, OnConflict, Report, Request, Undo};
+use provenance::undo::{Error, Merge, OnConflict, Report, Request, Undo};
 use serde_json::Value;
 use tokio_postgres::Client;
 
+/// The node that stamps a merge's events may have another clock than the one that began it.
+const CLOCK_SLACK: Duration = Duration::from_secs(5);
 const SUBMITTED: &str = "SELECT submitted_at FROM sched.job WHERE pool = $1 AND job_id = $2";
 /// The parts of a report that are printed as tables: field, heading and columns.
 const SECTIONS: [(&str, &str, &str); 5] = [
@@ -46,16 +48,19 @@ const SECTIONS: [(&str, &str, &str); 5] = [
 #[derive(Args)]
 pub struct UndoArgs {
     /// Revert the writes of this user
-    #[arg(long, required_unless_present_any = ["job", "workflow"], requires = "since")]
+    #[arg(long, required_unless_present_any = ["job", "workflow", "merge"], requires = "since")]
     user: Option<String>,
-    /// Revert the writes of this job
+    /// Revert the writes of this job, and the merges of its reviews
     #[arg(long, value_name = "[POOL/]ID", value_parser = job)]
     job: Option<(i32, i64)>,
     /// Revert the writes of this workflow
     #[arg(long, value_name = "ID", requires = "since")]
     workflow: Option<String>,
+    /// Revert the last merge of a branch with this name
+    #[arg(long, value_name = "BRANCH", conflicts_with_all = ["user", "job", "workflow"])]
+    merge: Option<String>,
     /// From this time, such as '2026-01-31 14:00' (local unless it has an offset), or this long
-    /// ago, such as 10m [default: the job's submission]
+    /// ago, such as 10m [default: the job's submission, or the merge]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
     since: Option<SystemTime>,
     /// Before this time, which is local unless it has an offset [default: now]
@@ -148,10 +153,25 @@ async fn request(client: &Client, args: UndoArgs) -> Result<Request> {
         since = row.map(|row| row.get(0));
     }
     let unknown = || Failure::not_found("no such job").hint("if it has expired, pass --since");
+    let job = args.job.map(|(pool, id)| format!("{pool}/{id}"));
+    let period = (since.unwrap_or(SystemTime::UNIX_EPOCH), args.until);
+    let mut merges = Vec::new();
+    if let Some(job) = &job {
+        merges = Merge::of_job(client, job, period).await?;
+    } else if let Some(name) = &args.merge {
+        let merge = Merge::of_branch(client, name, period).await?;
+        let merge = merge.ok_or_else(|| {
+            Failure::not_found(format!("no merge of a branch {name} is recorded"))
+                .hint("the table dbos_branch.merge lists the merges of the last 90 days")
+        })?;
+        since = Some(merge.began_at - CLOCK_SLACK);
+        merges.push(merge);
+    }
     Ok(Request {
+        merges,
         user: args.user,
         workflow: args.workflow,
-        job: args.job.map(|(pool, id)| format!("{pool}/{id}")),
+        job,
         since: since.ok_or_else(unknown)?,
         until: args.until,
         tables: args.table,

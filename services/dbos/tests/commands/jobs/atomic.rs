@@ -25,6 +25,13 @@ fn effects_commit_with_the_success() {
 }
 
 #[test]
+fn the_locks_of_a_program_hold_in_an_atomic_job() {
+    if has_fuse() {
+        Site::up("--nodes 1").play("atomic_locks");
+    }
+}
+
+#[test]
 fn only_the_tasks_that_a_change_reaches_run_again() {
     if has_fuse() {
         secure("up --no-dashboard").0.play("stale");

@@ -11,6 +11,23 @@ fn rows_merge_under_the_constraints_of_today() {
 }
 
 #[test]
+fn changes_of_the_schema_merge_with_their_rows() {
+    Site::up("--nodes 1").play("branch_schema");
+}
+
+#[test]
+fn a_rebase_combines_changes_or_takes_a_side() {
+    Site::up(SMALL).play("branch_rebase");
+}
+
+#[test]
+fn the_diff_shows_all_that_a_merge_writes() {
+    if has_fuse() {
+        Site::up(SMALL).play("branch_diff");
+    }
+}
+
+#[test]
 fn files_messages_and_jobs_take_effect_at_the_merge() {
     Site::up(SMALL).play("branch_services");
 }

@@ -3,6 +3,7 @@
 mod access;
 mod atomic;
 mod batch;
+mod branch_model;
 mod branches;
 mod controls;
 mod faults;

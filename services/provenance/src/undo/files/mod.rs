@@ -35,6 +35,8 @@ struct Entry {
     uid: Option<i64>,
     gid: Option<i64>,
     xattrs: Option<i32>,
+    links: Option<i32>,
+    accessed_at: Option<String>,
     modified_at: String,
     modified_ns: Option<i32>,
 }
@@ -65,18 +67,31 @@ impl Entry {
             self.mode,
             self.uid,
             self.gid,
+            self.xattrs.unwrap_or(0),
             time.filter(|_| !self.is_directory()),
         )
     }
 
     /// Equal for two rows of one unchanged inode.
     fn state(&self) -> impl PartialEq + use<> {
-        (
-            self.file_id,
-            self.version,
-            self.xattrs.filter(|_| !self.is_directory()),
-            self.look(),
-        )
+        (self.file_id, self.version, self.look())
+    }
+
+    /// True if an update from `old` to this row may have changed the extended attributes. A new value
+    /// shows only as an update without any other cause.
+    fn has_other_xattrs(&self, old: &Self) -> bool {
+        let rest = |row: &Self| {
+            (
+                row.path(),
+                row.version,
+                row.links,
+                row.modified_at.clone(),
+                row.accessed_at.clone(),
+            )
+        };
+        self.file_id == old.file_id
+            && (self.xattrs.unwrap_or(0) != old.xattrs.unwrap_or(0)
+                || old.xattrs > Some(0) && rest(self) == rest(old))
     }
 }
 
@@ -120,6 +135,11 @@ impl Files {
             );
             old.as_ref().or(new.as_ref())?;
             old.iter().for_each(|old| sources.note(old, event.get(5)));
+            if let Some((old, new)) = old.as_ref().zip(new.as_ref())
+                && new.has_other_xattrs(old)
+            {
+                sources.with_other_xattrs.insert(old.file_id);
+            }
             // An update may change the key, so it counts as a removal and then an addition.
             for (before, after) in [(old, None), (None, new)] {
                 let any = before.clone().or(after.clone());
@@ -142,7 +162,11 @@ impl Files {
             .values()
             .filter_map(|own| Some(own.before.as_ref()?.file_id))
             .collect();
-        changes.retain(|_, change| !is_same(change.before.as_ref(), change.after.as_ref()));
+        changes.retain(|_, change| {
+            let before = change.before.as_ref();
+            !is_same(before, change.after.as_ref())
+                || before.is_some_and(|entry| sources.with_other_xattrs.contains(&entry.file_id))
+        });
         Some(Self {
             changes: changes.into_values().collect(),
             older,

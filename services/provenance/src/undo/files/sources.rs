@@ -3,7 +3,7 @@
 //! A transaction that writes cannot read the past. So the copies are made first, in a detached
 //! directory that nobody sees. If the undo dies, that is deleted like any detached inode.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dbfs::FileSystem;
@@ -37,6 +37,8 @@ pub struct Sources {
     client: Client,
     /// When the actor first changed each.
     changed_at: HashMap<Content, SystemTime>,
+    /// The inodes whose extended attributes the actor may have changed.
+    pub(super) with_other_xattrs: HashSet<i64>,
     trees: HashMap<String, Tree>,
 }
 
@@ -58,6 +60,7 @@ impl Sources {
         Self {
             client,
             changed_at: HashMap::new(),
+            with_other_xattrs: HashSet::new(),
             trees: HashMap::new(),
         }
     }
@@ -95,7 +98,10 @@ impl Sources {
             || tree.sources.contains_key(&content(entry))
         {
             return Ok(true);
-        } else if !entry.is_directory() && inode_in(&tree.volume, entry).await?.is_some() {
+        } else if !entry.is_directory()
+            && !self.with_other_xattrs.contains(&entry.file_id)
+            && inode_in(&tree.volume, entry).await?.is_some()
+        {
             tree.sources.insert(content(entry), Source::Present);
             return Ok(true);
         } else if tree.find_in_past(entry).await? {

@@ -33,3 +33,6 @@ s() { dbos job submit "$@" 2>/dev/null; }
 j() { quiet dbos job "$@"; }
 is() { eventually "state = '$2' FROM sched.job WHERE job_id = $1"; }
 causes() { q "SELECT string_agg(cause, ' ' ORDER BY task_index, attempt) FROM sched.attempt WHERE job_id = $1"; }
+# Sets an extended attribute, and prints all of a path. A value is hexadecimal.
+tag() { python3 -c 'import os, sys; os.setxattr(sys.argv[1], sys.argv[2], bytes.fromhex(sys.argv[3]))' "$@"; }
+tags() { python3 -c 'import os, sys; p = sys.argv[1]; print(*(n + "=" + os.getxattr(p, n).hex() for n in sorted(os.listxattr(p))))' "$1"; }

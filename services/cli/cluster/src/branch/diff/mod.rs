@@ -1,27 +1,35 @@
 //! `dbos branch diff`.
 
-use branches::{failure, text};
+mod attributes;
+mod files;
+
 use clap::Args;
 use cli_console::{TargetArgs, table};
-use dbos_operation::{Result, db};
+use console::Style;
+use dbos_operation::Result;
 use dbos_text::escape;
 use futures::TryStreamExt;
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 use tokio_postgres::types::ToSql;
 
-use super::rows;
+use super::{field, names_table, rows};
 
 const SHOWN_DEFAULT: usize = 20;
 const PAYLOAD_CHARS_SHOWN: usize = 200;
 /// The rows stay text, which keeps all digits of their numbers.
 const ROWS: &str = "SELECT action, key::text, old_row::text, new_row::text \
-    FROM dbos_branch_diff($1, $2::text::oid) ORDER BY dbos_branch_diff.key LIMIT $3";
+    FROM dbos_branch_diff($1, $2::text::oid) d WHERE $4::text IS NULL \
+    OR d.key IN (SELECT k.key FROM dbos_branch.other_keys($1, $4, $2::text::oid) k) \
+    ORDER BY d.key LIMIT $3";
 
 #[derive(Args)]
 pub struct DiffArgs {
     /// Its name
     branch: String,
+    /// Show only these tables, and the files at and below these absolute paths
+    #[arg(value_name = "PATH|TABLE")]
+    only: Vec<String>,
     /// Show only the counts of rows and the names of files
     #[arg(long, conflicts_with = "limit")]
     stat: bool,
@@ -34,6 +42,7 @@ pub struct DiffArgs {
 struct Diff<'a> {
     client: &'a Client,
     branch: &'a str,
+    only: &'a [String],
     limit: usize,
     as_json: bool,
 }
@@ -53,27 +62,30 @@ pub async fn run(
     let diff = Diff {
         client,
         branch: &args.branch,
+        only: &args.only,
         limit,
         as_json,
     };
-    let schema = diff.call("dbos_branch_schema_changes").await?;
-    for change in &schema {
-        let text = format!(
-            "schema: {} has changed, so the branch cannot be merged",
-            field(change, "object")
-        );
-        diff.print("schema", change, &text);
+    let mut parts = diff.schema().await? + diff.tables().await? + diff.files(target).await?;
+    if args.only.is_empty() {
+        parts += diff.effects().await?;
     }
-    let parts =
-        schema.len() + diff.tables().await? + diff.files(target).await? + diff.effects().await?;
     if parts == 0 && !as_json {
-        println!("branch {} has no changes", args.branch);
+        let scope = if args.only.is_empty() { "" } else { " there" };
+        println!("branch {} has no changes{scope}", args.branch);
     }
     Ok(())
 }
 
-fn field<'r>(row: &'r Value, name: &str) -> &'r str {
-    row[name].as_str().unwrap_or_default()
+/// Prints a line below a heading. On a terminal, its sign gives it a colour.
+fn print_detail(line: &str) {
+    let style = match line.chars().next() {
+        Some('+') => Style::new().green(),
+        Some('-') => Style::new().red(),
+        Some('@') => Style::new().cyan(),
+        _ => Style::new(),
+    };
+    println!("  {}", style.apply_to(escape::line(line)));
 }
 
 impl Diff<'_> {
@@ -92,7 +104,7 @@ impl Diff<'_> {
             row["kind"] = kind.into();
             println!("{row}");
         } else {
-            println!("{}", escape::line(text));
+            println!("{}", Style::new().bold().apply_to(escape::line(text)));
         }
     }
 
@@ -105,8 +117,46 @@ impl Diff<'_> {
         }
     }
 
+    fn shows_table(&self, name: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|wanted| names_table(wanted, name))
+    }
+
+    async fn schema(&self) -> Result<usize> {
+        let mut changes = self.call("dbos_branch_schema_changes").await?;
+        changes.retain(|change| {
+            let name = field(change, "object")
+                .rsplit(' ')
+                .next()
+                .unwrap_or_default();
+            self.only.is_empty()
+                || self
+                    .only
+                    .iter()
+                    .any(|wanted| wanted.rsplit('.').next() == Some(name))
+        });
+        for change in &changes {
+            let text = format!(
+                "schema: {} is {}",
+                field(change, "object"),
+                field(change, "action")
+            );
+            self.print("schema", change, &text);
+            let lines = change["differences"]
+                .as_array()
+                .filter(|_| self.limit > 0 && !self.as_json);
+            for line in lines.into_iter().flatten() {
+                print_detail(line.as_str().unwrap_or_default());
+            }
+        }
+        Ok(changes.len())
+    }
+
     async fn tables(&self) -> Result<usize> {
-        let tables = self.call("dbos_branch.tables").await?;
+        let mut tables = self.call("dbos_branch.tables").await?;
+        tables.retain(|table| {
+            let is_folded = table["is_in_files"] == true && self.only.is_empty() && !self.as_json;
+            self.shows_table(field(table, "table_name")) && !is_folded
+        });
         for table in &tables {
             let name = format!(
                 "table {} in {}",
@@ -138,7 +188,10 @@ impl Diff<'_> {
             table::cell("", &table["table_oid"]),
             i64::try_from(self.limit).ok(),
         );
-        let params: [&(dyn ToSql + Sync); 3] = [&self.branch, &oid, &limit];
+        let partial = table["table_name"]
+            .as_str()
+            .filter(|_| table["is_partial"] == true);
+        let params: [&(dyn ToSql + Sync); 4] = [&self.branch, &oid, &limit, &partial];
         let mut rows = std::pin::pin!(self.client.query_raw(ROWS, params).await?);
         while let Some(row) = rows.try_next().await? {
             let (database, name) = (&table["database_name"], &table["table_name"]);
@@ -156,56 +209,10 @@ impl Diff<'_> {
                 .into_iter()
                 .filter(|(_, row)| *row != "null")
             {
-                println!("  {sign} {}", escape::line(row));
+                print_detail(&format!("{sign} {row}"));
             }
         }
         Ok(())
-    }
-
-    async fn files(&self, target: &TargetArgs) -> Result<usize> {
-        let mut files = self.call("dbos_branch.files").await?;
-        let has_content =
-            |file: &Value| file["type"] != "directory" && file["action"] != "attributes";
-        let (mut sides, mut compared) = (None, 0);
-        if self.limit > 0 && files.iter().any(has_content) {
-            sides = Some(self.open_sides(target).await?);
-        }
-        for file in &mut files {
-            compared += usize::from(has_content(file));
-            if let Some((base, own)) = sides
-                .as_ref()
-                .filter(|_| has_content(file) && compared <= self.limit)
-            {
-                let (user, path) = (field(file, "user_name"), field(file, "path"));
-                let old_path = file["old_path"].as_str().unwrap_or(path);
-                let (old, new) = tokio::try_join!(
-                    text::read(base, user, old_path),
-                    text::read(own, user, path)
-                )?;
-                file["diff"] = json!(old.zip(new).map(|(old, new)| text::unified(&old, &new)));
-            }
-            self.print("file", file, &described(file));
-            for line in field(file, "diff")
-                .split_terminator('\n')
-                .filter(|_| !self.as_json)
-            {
-                println!("  {}", escape::lines(line));
-            }
-        }
-        self.print_rest(compared, "text diffs");
-        Ok(files.len())
-    }
-
-    /// Connections to the base and to the branch.
-    async fn open_sides(&self, target: &TargetArgs) -> Result<(Client, Client)> {
-        let (stamp, _) = branches::locate(self.client, self.branch)
-            .await
-            .map_err(failure)?;
-        let (base, mut inside) = (db::connect_to(target).await?, target.clone());
-        base.batch_execute(&format!("SET dbos.as_of = '{stamp}'"))
-            .await?;
-        inside.branch = Some(self.branch.to_owned());
-        Ok((base, db::connect_to(&inside).await?))
     }
 
     async fn effects(&self) -> Result<usize> {
@@ -242,24 +249,4 @@ impl Diff<'_> {
         self.print_rest(total, "effects");
         Ok(total)
     }
-}
-
-fn described(file: &Value) -> String {
-    let path = |name| escape::bytes(&dbfs::posix::name::decode(field(file, name)));
-    let action = match field(file, "action") {
-        "renamed" => format!("renamed from {}", path("old_path")),
-        "attributes" => "attributes changed".to_owned(),
-        other => other.to_owned(),
-    };
-    let size = match (file["old_size"].as_i64(), file["new_size"].as_i64()) {
-        _ if file["type"] == "directory" => String::new(),
-        (Some(old), Some(new)) if old != new => format!(", {old} to {new} bytes"),
-        (old, new) => format!(", {} bytes", new.or(old).unwrap_or(0)),
-    };
-    format!(
-        "{} {} of {}: {action}{size}",
-        field(file, "type"),
-        path("path"),
-        field(file, "user_name")
-    )
 }
