@@ -37,6 +37,7 @@ mod shortcut;
 mod state;
 mod storing;
 mod stream;
+mod unserved;
 mod write_back;
 
 use std::io;
@@ -45,13 +46,13 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use dbfs::posix::{Inode, Session, Volume};
-use fuser::{Config, MountOption, SessionACL};
 use futures::FutureExt;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 
 pub use mountpoint::unmount;
 pub use observed::{Observed, Use};
 use state::State;
+pub use unserved::Unserved;
 
 /// How often buffered writes are sent without a close or an fsync.
 const FLUSH: Duration = Duration::from_secs(1);
@@ -118,49 +119,15 @@ impl Mount {
         options: Options,
     ) -> io::Result<Self> {
         let path = mountpoint::prepare(directory)?;
-        let volume = volume.for_programs(PATIENCE);
-        let config = config(&volume, options.allow_other);
-        let description = format!("process {} at {}", std::process::id(), path.display());
-        let session = match volume.is_read_only() {
-            true => None,
-            false => Some(
-                Session::join_as(volume.clone(), id, description)
-                    .await
-                    .map_err(io::Error::other)?,
-            ),
-        };
-        let is_migrated = volume.has_direct_writes().await.map_err(io::Error::other)?;
-        let records_reads = volume.records_reads().await.map_err(io::Error::other)?;
-        let (recalls, recalled) = hook();
-        // Without the hook, a lease would be given back while it is in use.
-        let leases = (volume.range_leases()).filter(|_| volume.before_giving_back(recalls));
-        let state = State::new(
-            (volume, leases),
-            session,
-            top,
-            options,
-            is_migrated,
-            records_reads,
-        );
-        let _ = recalled.set(Arc::downgrade(&state));
-        let adapter = shortcut::Shortcut::new(state.clone());
-        let at = path.clone();
-        let fuse = match spawn_blocking(move || fuser::Session::new(adapter, at, &config)).await? {
-            Ok(fuse) => fuse,
+        let is_read_only = volume.is_read_only();
+        let state = join(volume, top, id, &path, options).await?;
+        match Unserved::new(path, options.allow_other, is_read_only).await {
+            Ok(unserved) => Ok(unserved.serve(state)),
             Err(error) => {
                 let _ = state.leave().await;
-                return Err(mountpoint::explain(error));
+                Err(error)
             }
-        };
-        let _ = state.page_cache.notifier.set(fuse.notifier());
-        let _ = state.promises.notifier.set(fuse.notifier());
-        let tasks = start_tasks(&state);
-        Ok(Self {
-            state,
-            path,
-            requests: spawn_blocking(|| fuse.run()),
-            tasks,
-        })
+        }
     }
 
     /// The absolute path of the mount point.
@@ -196,6 +163,39 @@ impl Mount {
             false => Err(io::Error::other("buffered writes could not be stored")),
         }
     }
+}
+
+/// Registers the mount in the database, and returns its state.
+async fn join(
+    volume: Volume,
+    top: &Inode,
+    id: i64,
+    path: &Path,
+    options: Options,
+) -> io::Result<Arc<State>> {
+    let volume = volume.for_programs(PATIENCE);
+    let description = format!("process {} at {}", std::process::id(), path.display());
+    let session = if volume.is_read_only() {
+        None
+    } else {
+        let joined = Session::join_as(volume.clone(), id, description).await;
+        Some(joined.map_err(io::Error::other)?)
+    };
+    let is_migrated = volume.has_direct_writes().await.map_err(io::Error::other)?;
+    let records_reads = volume.records_reads().await.map_err(io::Error::other)?;
+    let (recalls, recalled) = hook();
+    // Without the hook, a lease would be given back while it is in use.
+    let leases = (volume.range_leases()).filter(|_| volume.before_giving_back(recalls));
+    let state = State::new(
+        (volume, leases),
+        session,
+        top,
+        options,
+        is_migrated,
+        records_reads,
+    );
+    let _ = recalled.set(Arc::downgrade(&state));
+    Ok(state)
 }
 
 /// The hook for recalls, and the place for the state that it tells.
@@ -234,23 +234,6 @@ fn start_tasks(state: &Arc<State>) -> JoinSet<()> {
         }
     });
     tasks
-}
-
-fn config(volume: &Volume, allow_other: bool) -> Config {
-    let mut config = Config::default();
-    config.mount_options = vec![
-        MountOption::FSName(mountpoint::SOURCE.into()),
-        MountOption::Subtype(mountpoint::SOURCE.into()),
-        MountOption::DefaultPermissions,
-        MountOption::NoAtime,
-    ];
-    config
-        .mount_options
-        .extend(volume.is_read_only().then_some(MountOption::RO));
-    if allow_other {
-        config.acl = SessionACL::All;
-    }
-    config
 }
 
 /// No code panics while it holds one of the mount's mutexes.

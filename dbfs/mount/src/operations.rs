@@ -4,11 +4,8 @@
 //! changes nothing is [`killable`]. A change is not, because it could take effect after later ones.
 
 use std::ffi::{OsStr, OsString};
-use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Volume, fresh_number};
 use fuser::asynchronous::{
@@ -16,8 +13,8 @@ use fuser::asynchronous::{
     RequestContext, Result, SetAttr, StatfsResponse, WriteData,
 };
 use fuser::{
-    Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, InitFlags, KernelConfig,
-    LockOwner, LockType, Mode, OpenFlags, Owner, WriteFlags, XattrFlags,
+    Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, LockType, Mode,
+    OpenFlags, Owner, WriteFlags, XattrFlags,
 };
 
 use crate::acl;
@@ -27,35 +24,11 @@ use crate::killable::killable;
 use crate::leased::{Outcome, Touched};
 use crate::reply::{statfs, stored_name, type_bits};
 use crate::state::State;
+use crate::unserved::LateState;
 
-pub(crate) struct Operations(pub Arc<State>);
+pub(crate) struct Operations(pub LateState);
 
 impl AsyncFilesystem for Operations {
-    async fn init(&self, config: &mut KernelConfig) -> io::Result<()> {
-        let mut wanted = InitFlags::FUSE_AUTO_INVAL_DATA | InitFlags::FUSE_PARALLEL_DIROPS;
-        wanted |= InitFlags::FUSE_DO_READDIRPLUS;
-        // A default access control list takes the place of the umask.
-        wanted |= InitFlags::FUSE_POSIX_ACL | InitFlags::FUSE_DONT_MASK;
-        // A read-only mount cannot store locks, so Linux keeps them locally.
-        if !self.0.volume.is_read_only() {
-            wanted |= InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS;
-        }
-        let lacking = |flags| io::Error::other(format!("this kernel's FUSE lacks {flags:?}"));
-        config.add_capabilities(wanted).map_err(lacking)?;
-        let maps = config
-            .add_capabilities(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP)
-            .is_ok();
-        self.0
-            .page_cache
-            .maps_direct_files
-            .store(maps, Ordering::Relaxed);
-        let can_expire = config.add_capabilities(InitFlags::FUSE_HAS_EXPIRE_ONLY);
-        (self.0.promises.can_expire).store(can_expire.is_ok(), Ordering::Relaxed);
-        // An error leaves the kernel's own bound in force.
-        let _ = config.set_max_write(1 << 20);
-        Ok(())
-    }
-
     async fn lookup(
         &self,
         context: &RequestContext,

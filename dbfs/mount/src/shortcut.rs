@@ -23,19 +23,19 @@ use crate::killable::killable_for;
 use crate::lock;
 use crate::operations::{Operations, appends};
 use crate::reply::stored_name;
-use crate::state::State;
+use crate::unserved::LateState;
 
 pub(crate) struct Shortcut {
-    state: Arc<State>,
+    state: LateState,
     rest: AsyncAdapter<Operations>,
     runtime: tokio::runtime::Handle,
 }
 
 impl Shortcut {
     /// The current Tokio runtime runs the requests that need the database.
-    pub fn new(state: Arc<State>) -> Self {
+    pub fn new(state: LateState) -> Self {
         let runtime = tokio::runtime::Handle::current();
-        let rest = AsyncAdapter::with_runtime(Operations(state.clone()), runtime.clone());
+        let rest = AsyncAdapter::with_runtime(Operations(state.share()), runtime.clone());
         Self {
             state,
             rest,
@@ -169,8 +169,8 @@ macro_rules! pass_on {
 }
 
 impl Filesystem for Shortcut {
-    fn init(&mut self, request: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        self.rest.init(request, config)
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        self.state.negotiate(config)
     }
 
     fn destroy(&self) {

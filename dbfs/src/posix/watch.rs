@@ -25,9 +25,9 @@ const EVENTS: &str = "SELECT position, kind, at, transaction_id, \
                       = concat(new_row->'mode', new_row->'uid', new_row->'gid', new_row->'xattrs')) \
           THEN rtrim(key->>'parent', '/') || '/' || (key->>'name') END \
      FROM ";
+const IS_IN_BRANCH: &str = "SELECT coalesce(current_setting('dbos.branch', true), '') <> ''";
 const FEED: &str = "dbos_provenance_feed($1, $2, 1000)";
 /// For a role that the access rules bind. The feed itself would show it nothing.
-const IS_IN_BRANCH: &str = "SELECT coalesce(current_setting('dbos.branch', true), '') <> ''";
 const FEED_OF_TREE: &str = "fs.tree_events($1, $2, $3::text::int8, $4, \
      (SELECT proof FROM fs.read_proofs WHERE user_name = $4))";
 

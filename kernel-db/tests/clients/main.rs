@@ -127,6 +127,14 @@ async fn long_transact_python_suite() {
     assert!(status.success(), "the runner has printed the cause");
 }
 
+#[tokio::test]
+#[ignore = "long: make test-long"]
+async fn long_migrations_merge_from_a_branch() {
+    let node = start_node().await;
+    let url = url(node.port());
+    run("branch_migrations", "the node", &url, &url);
+}
+
 macro_rules! long {
     ($($test:ident: $script:literal),* $(,)?) => {
         $(#[tokio::test]

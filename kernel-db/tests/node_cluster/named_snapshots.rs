@@ -161,6 +161,37 @@ async fn a_snapshot_survives_a_repartitioning_and_obeys_todays_rights() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_table_that_is_created_again_has_the_dropped_rows_at_a_snapshot() {
+    let (_cluster, client) = started(1).await;
+    let table = "CREATE TABLE gone (k int PRIMARY KEY, v text)";
+    let setup = "
+        CREATE ROLE other;
+        CREATE TABLE gone (k int PRIMARY KEY, x int, v text UNIQUE);
+        ALTER TABLE gone DROP x;
+        INSERT INTO gone SELECT k, 'v' || k FROM generate_series(1, 100) k";
+    run(&client, setup).await;
+    create(&client, "before", None).await.unwrap();
+    query(&client, "DROP TABLE gone").await;
+    let grow = client.query_one("REPARTITION TO $1 PACE $2", &[&5_i64, &100_i64]);
+    grow.await.unwrap();
+    eventually(&client, "REPARTITION STATUS", |now| now.starts_with('5')).await;
+    outlive_the_window(&client).await;
+
+    let all = "SELECT count(v) FROM gone AS OF SYSTEM TIME 'before'";
+    query(&client, table).await;
+    assert_eq!(query(&client, all).await, "100");
+    let one = "SELECT v FROM gone AS OF SYSTEM TIME 'before' WHERE k = 42";
+    assert_eq!(query(&client, one).await, "v42");
+    assert_eq!(query(&client, "SELECT count(*) FROM gone").await, "0");
+    for change in ["OWNER TO other", "ADD w int"] {
+        query(&client, &format!("ALTER TABLE gone {change}")).await;
+        assert_eq!(state(&client, all).await, "0A000", "{change}");
+        query(&client, "DROP TABLE gone").await;
+        query(&client, table).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_change_of_leader_does_not_fail_a_snapshot() {
     let (cluster, client) = started(3).await;
     let leader = cluster.leader(&client, 0).await;

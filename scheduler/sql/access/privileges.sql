@@ -26,7 +26,7 @@ SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_
 SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
                                  'stored_inputs', 'rerun_tasks', 'control', 'allocation',
                                  'gate_submit', 'gate_cancel', 'gate_retry', 'gate_service',
-                                 'gate_schedule']);
+                                 'gate_schedule', 'has_reads']);
 
 REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA sched FROM PUBLIC;
 
@@ -52,7 +52,8 @@ GRANT EXECUTE ON FUNCTION
     sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
     sched.file_inputs, sched.control, sched.allocation, sched.search_bytes, sched.search_stream,
     sched.fold_case, sched.output_terms, sched.why_over_quota, sched.quota_key, sched.present_name,
-    sched.require_readable, sched.heard_at, sched.lease_end, sched.entry_fingerprint
+    sched.require_readable, sched.heard_at, sched.lease_end, sched.entry_fingerprint,
+    sched.has_reads
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION

@@ -78,6 +78,19 @@ BEGIN
 END
 $$;
 
+-- False if the branch of one of the job's attempts is known to have read nothing.
+CREATE OR REPLACE FUNCTION sched.has_reads(in_pool int4, in_proof uuid, in_job_id int8, in_branch text)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.authorize(in_pool, in_proof, in_job_id);
+    PERFORM sched.require(starts_with(in_branch, concat('job-', in_pool, '-', in_job_id, '-')),
+                          'the branch belongs to another job');
+    RETURN EXISTS (SELECT 1 FROM dbos_branch_reads(in_branch));
+EXCEPTION WHEN SQLSTATE '55000' THEN
+    RETURN true;
+END
+$$;
+
 -- in_inputs is a list of [kind, path, user, fingerprint].
 CREATE OR REPLACE FUNCTION sched.store_file_inputs(
     in_pool int4, in_proof uuid, in_job_id int8, in_task_index int8, in_attempt int4, in_inputs jsonb)
@@ -134,7 +147,8 @@ BEGIN
 END
 $$;
 
--- in_mount is what the attempt's mount has printed: its user, and how each path was used.
+-- in_mount is what the attempt's mount has printed: its user, and how each path was used. It is NULL
+-- if the mount had no request.
 CREATE OR REPLACE FUNCTION sched.record_inputs(
     in_pool int4, in_job_id int8, in_task_index int8, in_attempt int4, in_mount jsonb)
 RETURNS void LANGUAGE plpgsql AS $$

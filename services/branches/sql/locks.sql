@@ -22,7 +22,7 @@ BEGIN
     END IF;
     -- As fs.collect does without a witness.
     PERFORM fs.expire_mounts(in_home, in_user, interval '5 minutes');
-    SELECT format('process %s, through %s', l.pid, m.description) INTO holder
+    SELECT format('process %s, through the mount of %s', l.pid, m.description) INTO holder
     FROM fs.file_lock l
     JOIN fs.mount m ON m.home = in_home AND m.user_name = in_user AND m.mount_id = l.mount_id
     WHERE l.home = in_home AND l.user_name = in_user AND l.inode = in_inode

@@ -45,7 +45,7 @@ const PAGES = [
   ["provenance", { node: `file:dbos:/${text}/${text}` }, [text, "user"]],
   ["branches", {}, ["trial", "rehearsal"]],
   ["branch", { name: "trial", user: "dbos", path: "/docs/a.txt" }, [text, "-abc", "queue orders"]],
-  ["branch", { name: "rehearsal" }, ["cannot be merged"]],
+  ["branch", { name: "rehearsal" }, ["table fresh", "the trunk has created it"]],
   ["statements", {}, ["Lock waits", "Median"]],
   ["backups", {}, ["snapshot", "covered", /\d problems?/]],
   ["quotas", {}, ["capped", "connections", "cpus"]],

@@ -46,6 +46,9 @@ dbos sql -c "CREATE TABLE \"${text//\"/\"\"}\" (\"${text//\"/\"\"}\" text PRIMAR
 dbos branch create trial
 dbos branch create rehearsal
 dbos sql --branch rehearsal -c 'CREATE TABLE fresh (id int)'
+for side in '' --branch=rehearsal; do
+    dbos sql $side -c "INSERT INTO \"${text//\"/\"\"}\" VALUES (\$q\$$text\$q\$)"
+done
 dbos sql --branch trial -c "INSERT INTO \"${text//\"/\"\"}\" VALUES ('new')"
 echo "$text" | dbos fs put --branch trial --force - /docs/a.txt
 dbos queue send --branch trial orders "$text"

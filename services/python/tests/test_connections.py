@@ -76,6 +76,21 @@ def test_a_branch_is_private_until_its_merge(cluster, name, dbos):
     dbos("fs", "check")
 
 
+def test_a_branch_shows_its_conflicts_and_its_new_tables(cluster, name):
+    cluster.connection.execute(f"CREATE TABLE {name} (k int PRIMARY KEY, v text)")
+    branch = cluster.branches.create(name)
+    with cluster.in_branch(name) as inside:
+        inside.connection.execute(f"INSERT INTO {name} VALUES (1, 'branch')")
+        inside.connection.execute(f"CREATE TABLE {name}_new AS SELECT 7 AS k")
+    assert [row["new_row"] for row in branch.diff(f"{name}_new")] == [{"k": 7}]
+    assert branch.conflicts() == []
+    cluster.connection.execute(f"INSERT INTO {name} VALUES (1, 'trunk')")
+    [conflict] = branch.conflicts()
+    sides = [conflict[f"{side}_row"] for side in ("base", "branch", "trunk")]
+    assert sides == [None, {"k": 1, "v": "branch"}, {"k": 1, "v": "trunk"}]
+    branch.drop()
+
+
 def test_a_snapshot_keeps_old_files(cluster, name):
     cluster.files().pipe(name, b"old")
     stamp = cluster.snapshots.create(name, expires_s=600)

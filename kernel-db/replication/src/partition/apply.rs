@@ -145,7 +145,8 @@ fn fill_linked<S: StateStore>(store: &S, entry: &mut AppliedEntry) -> Result<()>
 /// A write whose value [`fill_patched`] adds.
 fn patched_op(key: Bytes, patch: Patch, entry: &mut AppliedEntry) -> Op {
     entry.patches.insert(key.clone(), patch);
-    let (value, fresh) = (Bytes::new(), false);
+    let value = Bytes::new();
+    let fresh = false;
     Op::Put { key, value, fresh }
 }
 

@@ -27,6 +27,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use foldhash::HashMap;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::store::Row;
 use super::{Body, Far, Limits, SnapshotScans, Source};
@@ -127,6 +128,19 @@ struct Held {
 impl Held {
     fn bytes(&self, key: &Bytes) -> usize {
         KEPT_OVERHEAD + key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+
+    /// Shortens a large row that the lock keeps from changing. Returns the bytes that this frees.
+    fn keep_only_head(&mut self) -> usize {
+        let is_large = |row: &&mut Bytes| row.len() >= head::LARGE_BYTES_MIN;
+        match self.value.as_mut().filter(is_large) {
+            Some(row) if self.mode >= LockMode::Share => {
+                let length = row.len();
+                *row = head::encode(xxh3_64(row), &row[..head::BYTES]);
+                length - row.len()
+            }
+            _ => 0,
+        }
     }
 }
 

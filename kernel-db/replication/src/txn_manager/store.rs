@@ -200,7 +200,7 @@ impl<'a> TxnStore<'a> {
             let is_wanted = |w: &Written| scan.slot.is_none() || groups.contains(&w.group);
             let own = own.filter(|own| own.as_ref().map_or(true, |(_, w)| is_wanted(w)));
             let rows = &mut *self.rows;
-            let own = own.map(|own| own.and_then(|(key, w)| Ok((key, resolved(w, rows)?))));
+            let own = own.map(|write| write.and_then(|(key, w)| Ok((key, resolved(w, rows)?))));
             merge(stored, own, scan.reverse, end, out)?;
             match scan.reverse {
                 true => to = part_from,

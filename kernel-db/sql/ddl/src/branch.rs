@@ -105,7 +105,11 @@ fn date_storage(change: &Change<'_>, new: &mut Table, old: Option<&Table>) {
     let earlier = old.map_or(&[][..], |old| &old.emptied);
     new.emptied
         .retain(|emptied| Some(emptied.id) == old_id || earlier.contains(emptied));
-    for emptied in new.emptied.iter_mut().filter(|own| Some(own.id) == old_id) {
+    for emptied in new
+        .emptied
+        .iter_mut()
+        .filter(|emptied| Some(emptied.id) == old_id)
+    {
         emptied.until = version;
         emptied.kept_until_us = change.kept_until_us.unwrap_or_default();
     }

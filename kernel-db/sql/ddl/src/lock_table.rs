@@ -74,8 +74,11 @@ impl DdlStatement for LockTable {
         }
         change.lock(&locks, self.no_wait)?;
         if mode != Mode::Use && change.catalog.branch.is_some() {
-            change
-                .with_executor(|ctx| tables.iter().try_for_each(|own| note_table_lock(own, ctx)))?;
+            change.with_executor(|ctx| {
+                tables
+                    .iter()
+                    .try_for_each(|table| note_table_lock(table, ctx))
+            })?;
         }
         Ok("LOCK TABLE".to_string())
     }

@@ -18,6 +18,19 @@ CONTRIB = ["admin", "auth", "contenttypes", "sessions", "sites", "flatpages", "r
 NEW_YEAR = datetime(2024, 1, 1, 3, tzinfo=UTC)
 
 
+def configure(url):
+    url = urlsplit(url)
+    database = {"NAME": url.path[1:], "USER": url.username, "HOST": url.hostname}
+    database |= {"PORT": url.port, "ENGINE": "django.db.backends.postgresql"}
+    django.conf.settings.configure(
+        DATABASES={"default": database},
+        INSTALLED_APPS=[f"django.contrib.{name}" for name in CONTRIB] + ["shop"],
+        DEFAULT_AUTO_FIELD="django.db.models.BigAutoField",
+        SECRET_KEY="for tests",
+    )
+    django.setup()
+
+
 def manage(*arguments):
     output = io.StringIO()
     call_command(*arguments, stdout=output)
@@ -28,16 +41,7 @@ class Django(Case):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        url = urlsplit(cls.url)
-        database = {"NAME": url.path[1:], "USER": url.username, "HOST": url.hostname}
-        database |= {"PORT": url.port, "ENGINE": "django.db.backends.postgresql"}
-        django.conf.settings.configure(
-            DATABASES={"default": database},
-            INSTALLED_APPS=[f"django.contrib.{name}" for name in CONTRIB] + ["shop"],
-            DEFAULT_AUTO_FIELD="django.db.models.BigAutoField",
-            SECRET_KEY="for tests",
-        )
-        django.setup()
+        configure(cls.url)
         cls.addClassCleanup(connection.close)
         manage("migrate")
         cls.users = apps.get_model("auth.User").objects

@@ -17,6 +17,7 @@ use crate::runner::{Cause, Ended};
 
 /// The branch lasts so much longer than the task's time limit.
 const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
+const HAS_READS: &str = "SELECT sched.has_reads($1, sched.proof($1), $2, $3)";
 const RECORD_INPUTS: &str = "SELECT sched.record_inputs($1, $2, $3, $4, $5::text::jsonb)";
 const COMMIT: &str = "SELECT sched.commit_attempt($1, $2, $3, $4, $5, $6)";
 
@@ -82,6 +83,9 @@ impl Atomic {
     ) -> Ended {
         let observed = access.close().await;
         if (ended.cause, ended.exit_code) != (Cause::Exit, Some(0)) {
+            if let Err(error) = observed {
+                log.notice(&error.to_string());
+            }
             self.discard().await;
             return ended;
         }
@@ -113,6 +117,14 @@ impl Atomic {
         }
     }
 
+    /// Asks the trunk, because a node's first connection in a branch costs much more.
+    async fn has_reads(&mut self, context: &Context) -> Result<bool, Refusal> {
+        let PrivateBranch { name, trunk } = &mut self.branch;
+        let params: Params<'_> = &[&context.jobs.pool(), &self.id.job_id, name];
+        let rows = trunk.run(HAS_READS, params).await?;
+        Ok(rows.first().is_none_or(|row| row.get(0)))
+    }
+
     async fn commit(
         &mut self,
         context: &Context,
@@ -126,11 +138,14 @@ impl Atomic {
                 attempt,
             },
         ) = (context.jobs.pool(), self.id);
-        let (observed, inside) = (observed?, Endpoint::open(&self.identity)?);
-        let params: Params<'_> = &[&pool, &job_id, &task_index, &attempt, &observed];
-        session(context, &inside)?
-            .run(RECORD_INPUTS, params)
-            .await?;
+        let observed = Some(observed?).filter(|paths| !paths.is_empty());
+        if observed.is_some() || self.is_reviewed || self.has_reads(context).await? {
+            let inside = Endpoint::open(&self.identity)?;
+            let params: Params<'_> = &[&pool, &job_id, &task_index, &attempt, &observed];
+            session(context, &inside)?
+                .run(RECORD_INPUTS, params)
+                .await?;
+        }
         let PrivateBranch { name, trunk } = &mut self.branch;
         let params: Params<'_> = &[
             &pool,

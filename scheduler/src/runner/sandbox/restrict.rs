@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Error};
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use landlock::{
-    ABI, Access, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr,
-    RulesetError, Scope, path_beneath_rules,
+    ABI, Access, AccessFs, CompatLevel, Compatible, PathFd, Ruleset, RulesetAttr,
+    RulesetCreatedAttr, Scope, path_beneath_rules,
 };
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
@@ -18,7 +19,7 @@ use seccompiler::{
     SeccompRule, sock_filter,
 };
 
-use super::FILES;
+use super::{FILES, sys};
 use crate::runner::protocol::Start;
 
 pub type Filter = seccompiler::BpfProgram;
@@ -183,7 +184,7 @@ pub fn apply(writable: &[PathBuf], filter: &Filter, start: &Start) -> io::Result
     seccompiler::apply_filter(filter).map_err(no_filter)
 }
 
-fn landlock(writable: &[PathBuf]) -> Result<(), RulesetError> {
+fn landlock(writable: &[PathBuf]) -> Result<(), Box<dyn std::error::Error>> {
     let ruleset = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
     let ruleset = ruleset.handle_access(AccessFs::from_all(ABI::V2))?;
     // Only a task with the worker's network could reach abstract sockets outside.
@@ -193,8 +194,16 @@ fn landlock(writable: &[PathBuf]) -> Result<(), RulesetError> {
     let rules = ruleset
         .create()?
         .add_rules(path_beneath_rules(["/"], AccessFs::from_read(ABI::V2)))?;
-    rules
-        .add_rules(path_beneath_rules(writable, AccessFs::from_all(ABI::V2)))?
-        .restrict_self()
-        .map(drop)
+    let all = AccessFs::from_all(ABI::V2);
+    let (files, others): (Vec<_>, Vec<_>) =
+        writable.iter().partition(|path| **path == Path::new(FILES));
+    let rules = rules.add_rules(path_beneath_rules(others, all))?;
+    // The crate would look at the files' mount, which costs a request to the database.
+    if let Some(files) = files.first()
+        && let Some(ruleset) = Option::<OwnedFd>::from(rules.try_clone()?)
+    {
+        sys::allow_beneath(ruleset.as_fd(), PathFd::new(files)?.as_fd(), all.bits())?;
+    }
+    rules.restrict_self()?;
+    Ok(())
 }

@@ -2,7 +2,7 @@
 
 #![allow(
     unsafe_code,
-    reason = "rustix offers neither clone, mount_setattr nor interface flags"
+    reason = "rustix offers neither clone, mount_setattr, Landlock nor interface flags"
 )]
 
 use std::io;
@@ -48,6 +48,33 @@ pub fn fork_into(namespaces: i32, kept: &[RawFd], child: impl FnOnce()) -> io::R
 pub fn unshare(namespaces: i32) -> io::Result<()> {
     // SAFETY: the call takes no pointer.
     checked(unsafe { libc::unshare(namespaces) }.into()).map(drop)
+}
+
+/// Adds a rule to a Landlock ruleset that allows `access` below `directory`.
+pub fn allow_beneath(
+    ruleset: BorrowedFd<'_>,
+    directory: BorrowedFd<'_>,
+    access: u64,
+) -> io::Result<()> {
+    const RULE_PATH_BENEATH: libc::c_int = 1;
+    // The packed `struct landlock_path_beneath_attr`.
+    let rule = [
+        &access.to_ne_bytes()[..],
+        &directory.as_raw_fd().to_ne_bytes(),
+    ]
+    .concat();
+    let call = libc::SYS_landlock_add_rule;
+    // SAFETY: the pointer is valid during the call, and the rule has the size of its type.
+    let result = unsafe {
+        libc::syscall(
+            call,
+            ruleset.as_raw_fd(),
+            RULE_PATH_BENEATH,
+            rule.as_ptr(),
+            0,
+        )
+    };
+    checked(result).map(drop)
 }
 
 /// Sets attributes of a mount and of all mounts below it.

@@ -307,7 +307,7 @@ pub struct MountArgs {
     /// Exit so many seconds after a signal, even if the database is unreachable
     #[arg(long, hide = true)]
     pub stop_timeout_s: Option<u64>,
-    /// At the end, print the paths that programs have used, for `sched.record_inputs`
+    /// Connect at the first request. At the end, print the used paths for `sched.record_inputs`
     #[arg(long, hide = true)]
     pub print_inputs: bool,
     /// Print one line of JSON when the mount is ready: directory, pid and log

@@ -10,7 +10,8 @@ use std::process::{Command, Stdio};
 
 use cli_console::TargetArgs;
 use cli_console::exit::written;
-use dbfs_mount::{Mount, Options, Use};
+use dbfs::posix::{Inode, Volume};
+use dbfs_mount::{Mount, Options, Unserved, Use};
 use dbos_client::{Login, without_password};
 use dbos_cluster::daemon::in_new_session;
 use dbos_operation::service;
@@ -32,31 +33,13 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
         return start_in_background(args);
     }
     start_log(args)?;
-    let id = dbfs::posix::fresh_number();
-    // The client's provenance events name the mount.
-    let servers = service::servers(&target.urls()?)?.for_mount(id);
-    let client = service::connect_to(&servers, target, dbfs_mount::client_options()).await?;
-    let actor = Actor::new(&client, user).await?;
-    let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
-    if let Some(time) = &args.as_of {
-        volume = crate::names::earlier(&volume, time).await?;
+    if args.print_inputs {
+        return mount_on_demand(args, target, user).await;
     }
-    if args.read_only {
-        volume = volume.read_only();
-    }
-    let top = volume.resolve(&args.subdirectory).await?;
-    if !top.is_directory() {
-        let path = crate::shown(&args.subdirectory);
-        return Err(Failure::new(format!("{path} is not a directory")));
-    }
+    let tree = Tree::open(args, target, user).await?;
     let mut interrupts = Interrupts::listen()?;
-    let options = Options {
-        allow_other: args.allow_other,
-        write_back: args.write_back,
-        owner: args.owner,
-        observes: args.print_inputs,
-    };
-    let mount = Mount::start_at(volume.clone(), &top, id, &args.directory, options);
+    let volume = tree.volume.clone();
+    let mount = Mount::start_at(volume, &tree.top, tree.id, &args.directory, options(args));
     let mount = unless_interrupted(mount, &mut interrupts).await?;
     let mount = mount.map_err(|error| Failure::of_file(&args.directory, &error))?;
     // The process must not keep its starter's directory busy.
@@ -67,34 +50,99 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
         true => json!({"directory": path.to_string_lossy(), "pid": pid, "log": log}).to_string(),
         false => format!(
             "user {} is mounted at {} (process {pid})",
-            escape::line(&actor.user),
+            escape::line(&tree.user),
             escape::path(&path)
         ),
     };
     if args.log.is_some() {
-        tracing::info!(directory = ?path, user = ?actor.user, pid, "mounted");
+        tracing::info!(directory = ?path, user = ?tree.user, pid, "mounted");
     }
     // The mount is of use even if nobody reads this.
     let _ = writeln!(std::io::stdout(), "{ready}");
+    serve(mount, tree.volume, args, &mut interrupts).await
+}
+
+/// The private mount of a sandbox. It connects at the first request, and prints the used paths at its
+/// end, unless there was no request.
+async fn mount_on_demand(args: &MountArgs, target: &TargetArgs, user: Option<&str>) -> Result<()> {
+    let of_directory = |error| Failure::of_file(&args.directory, &error);
+    let mut interrupts = Interrupts::listen()?;
+    let unserved = Unserved::mount(&args.directory, args.allow_other).await;
+    let unserved = unserved.map_err(of_directory)?;
+    let _ = std::env::set_current_dir("/");
+    println!("mounted at {}", escape::path(unserved.path()));
+    let open = async {
+        unserved.first_request().await.map_err(of_directory)?;
+        Tree::open(args, target, user).await
+    };
+    let opened = tokio::select! {
+        tree = open => tree.map(Some),
+        () = interrupts.recv() => Ok(None),
+    };
+    let Ok(Some(tree)) = opened else {
+        let ended = unserved.end().await.map_err(of_directory);
+        return opened.and(ended);
+    };
+    let mount = unserved.start(tree.volume.clone(), &tree.top, tree.id, options(args));
+    let mount = unless_interrupted(mount, &mut interrupts).await?;
+    let mount = mount.map_err(of_directory)?;
     let observed = mount.observed();
-    serve(mount, volume, args, &mut interrupts).await?;
-    if let Some(observed) = observed {
-        let named = |(path, how)| {
-            (
-                path,
-                match how {
-                    Use::LookedUp => "lookup",
-                    Use::Read => "read",
-                    Use::Listed => "list",
-                },
-            )
-        };
-        let paths = observed
-            .paths()
-            .map(|paths| paths.into_iter().map(named).collect::<serde_json::Value>());
-        println!("{}", json!({"user": actor.user, "paths": paths}));
-    }
+    serve(mount, tree.volume, args, &mut interrupts).await?;
+    let named = |(path, how)| match how {
+        Use::LookedUp => (path, "lookup"),
+        Use::Read => (path, "read"),
+        Use::Listed => (path, "list"),
+    };
+    let paths = observed.and_then(|observed| observed.paths());
+    let paths = paths.map(|paths| paths.into_iter().map(named).collect::<serde_json::Value>());
+    println!("{}", json!({"user": tree.user, "paths": paths}));
     Ok(())
+}
+
+/// What a mount shows.
+struct Tree {
+    /// Of the mount.
+    id: i64,
+    user: String,
+    volume: Volume,
+    top: Inode,
+}
+
+impl Tree {
+    async fn open(args: &MountArgs, target: &TargetArgs, user: Option<&str>) -> Result<Self> {
+        let id = dbfs::posix::fresh_number();
+        // The client's provenance events name the mount.
+        let servers = service::servers(&target.urls()?)?.for_mount(id);
+        let client = service::connect_to(&servers, target, dbfs_mount::client_options()).await?;
+        let actor = Actor::new(&client, user).await?;
+        let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
+        if let Some(time) = &args.as_of {
+            volume = crate::names::earlier(&volume, time).await?;
+        }
+        if args.read_only {
+            volume = volume.read_only();
+        }
+        let top = volume.resolve(&args.subdirectory).await?;
+        if !top.is_directory() {
+            let path = crate::shown(&args.subdirectory);
+            return Err(Failure::new(format!("{path} is not a directory")));
+        }
+        Ok(Self {
+            id,
+            user: actor.user,
+            volume,
+            top,
+        })
+    }
+}
+
+fn options(args: &MountArgs) -> Options {
+    Options {
+        allow_other: args.allow_other,
+        write_back: args.write_back,
+        owner: args.owner,
+        observes: args.print_inputs,
+    }
 }
 
 /// The start waits for a database that is away. A mount that comes about all the same is ended.
@@ -113,7 +161,7 @@ async fn unless_interrupted(
 
 async fn serve(
     mount: Mount,
-    volume: dbfs::posix::Volume,
+    volume: Volume,
     args: &MountArgs,
     interrupts: &mut Interrupts,
 ) -> Result<()> {

@@ -212,6 +212,60 @@ fn a_large_file_is_written_once_under_memory_durability_and_without_restarts() {
     assert_same(&fs::read(mount.join("f")).unwrap()[8 << 20..], &content);
 }
 
+/// The bytes that the node writes for the merge of a new file, and the growth of its peak memory.
+fn merge_cost(size: usize) -> Option<(f64, usize)> {
+    let system = durable()?;
+    let dbos = |arguments: &[&str]| system.cluster.dbos(arguments).unwrap();
+    let mount = system.mount();
+    let source = tempfile::NamedTempFile::new().unwrap();
+    let content = pattern(size);
+    fs::write(&source, &content).unwrap();
+    dbos(&["branch", "create", "x"]);
+    dbos(&[
+        "fs",
+        "put",
+        "--branch=x",
+        source.path().to_str().unwrap(),
+        "/f",
+    ]);
+    let pid = &system.status().unwrap()["nodes"][0]["pid"];
+    let peak_bytes = || {
+        let status = read(format!("/proc/{pid}/status"));
+        let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        kib.unwrap()
+            .trim_end_matches("kB")
+            .trim()
+            .parse::<usize>()
+            .unwrap()
+            << 10
+    };
+    // This sets the peak to the present size.
+    fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
+    let before = peak_bytes();
+    let (_, written) = cost(&system, size, || drop(dbos(&["branch", "merge", "x"])));
+    let added = peak_bytes() - before;
+    assert_same(&fs::read(mount.join("f")).unwrap(), &content);
+    Some((written, added))
+}
+
+#[test]
+fn a_merge_does_not_write_a_large_file_again() {
+    if let Some((written, _)) = merge_cost(SIZE) {
+        assert!(written < 0.05, "{written}");
+    }
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn long_a_merge_does_not_hold_a_large_file_in_memory() {
+    if let Some((written, added)) = merge_cost(1 << 30) {
+        assert!(
+            written < 0.05 && added < 100 << 20,
+            "{written}, {added} bytes"
+        );
+    }
+}
+
 #[test]
 fn a_synced_append_does_not_write_its_block_again() {
     let Some(system) = durable() else {

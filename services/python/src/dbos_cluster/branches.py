@@ -21,7 +21,13 @@ class Branch:
 
     def diff(self, table: str) -> list[Row]:
         """A table's changes: `action`, `key`, `old_row` and `new_row`."""
-        query = "SELECT * FROM dbos_branch_diff($1, $2::text::regclass::oid)"
+        # Only the branch knows a table that it has created.
+        query = """
+            SELECT * FROM dbos_branch_diff($1, coalesce(
+                (SELECT min(table_oid::int8)::oid FROM dbos_branch_tables($1)
+                 WHERE database_name = current_database()
+                     AND table_name IN ($2::text, current_schema() || '.' || $2::text)),
+                $2::text::regclass::oid))"""
         return self._session.rows(query, self.name, table)
 
     def files(self) -> list[Row]:

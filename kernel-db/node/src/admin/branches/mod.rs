@@ -21,7 +21,7 @@ use kernel_base::branch::{Branch, Lane};
 use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::version_of;
 use kernel_base::transaction::Store;
-use kernel_sql::catalog::Catalog;
+use kernel_sql::catalog::{Catalog, READ_DROPPED_TABLE};
 use kernel_sql::cluster::NewBranch;
 use kernel_sql::transaction::{schema_changed, schema_version_key};
 
@@ -122,9 +122,8 @@ impl BranchJobs {
             };
             let partitions = self.snapshots.partitions_in(&catalog);
             if self.snapshots.partitions_in(&then) != partitions {
-                return Err(wrong_state(
-                    "the cluster was repartitioned after that snapshot",
-                ));
+                let error = wrong_state("the cluster was repartitioned after that snapshot");
+                return Err(error.hint(READ_DROPPED_TABLE));
             }
             (record.branch.stamp, record.branch.partitions) = (stamp, partitions);
             record.schema_version = then.version;

@@ -117,11 +117,11 @@ impl Gateway {
         if mode.read_only {
             refuse_write(&plan.prepared.kind)?;
         }
-        if let Some(own) = &self.schema.of_branch
+        if let Some(of_branch) = &self.schema.of_branch
             && mode.isolation == Isolation::Serializable
             && info.context().setting(REPORTS_READS).is_none()
         {
-            let marked = (self.schema.branches).mark_locks(own.branch, bounds.end().into());
+            let marked = (self.schema.branches).mark_locks(of_branch.branch, bounds.end().into());
             Box::pin(marked).await?;
         }
         let system = match plan.reads_system() {

@@ -2,7 +2,8 @@
 //!
 //! A transaction with many locks replaces those of one table by a range lock on the whole table in
 //! every partition: it owns the table. The leaders then record no further locks there, and the
-//! gateway may drop cached rows of the table, because it would read the same rows again.
+//! gateway may drop cached rows of the table, because it would read the same rows again. Of another
+//! table's large rows it may drop all but the heads.
 //!
 //! A key above the last one of an owned table is free. A load into an empty table, or at its end,
 //! therefore asks the leaders nothing.
@@ -198,7 +199,11 @@ impl Known {
         let mut freed = 0;
         self.held.retain(|(_, key), held| {
             let is_covered = escalation.owner_of(key, held.mode).is_some();
-            freed += if is_covered { held.bytes(key) } else { 0 };
+            freed += if is_covered {
+                held.bytes(key)
+            } else {
+                held.keep_only_head()
+            };
             !is_covered
         });
         self.ranges.retain(|range, (rows, _)| {

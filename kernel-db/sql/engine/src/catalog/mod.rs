@@ -59,7 +59,7 @@ pub use layout::{COPY_IDS, Growth, Layout};
 pub use materialized::Materialized;
 pub use object::{Database, Meta, Object, Schema, View};
 pub use options::{FunctionOptions, Parallel, Support, UserAggregate};
-pub use past::Past;
+pub use past::{Past, READ_DROPPED_TABLE};
 pub use quota::Quotas;
 pub use resolve::{DO_BLOCK, PG_CATALOG, PG_TEMP, Relation, is_built_in_schema, no_schema};
 pub use restore::Restore;

@@ -124,7 +124,7 @@ impl super::Catalog {
                 .flat_map(|space| self.names.named(*space, parent, &name));
             found.extend(oids.filter_map(|oid| self.object(oid)));
         }
-        let signature = |own: &Object| own.as_function().map(|def| def.arg_types());
+        let signature = |function: &Object| function.as_function().map(|def| def.arg_types());
         found.retain(|other| other.oid() != object.oid() && signature(other) == signature(object));
         found
     }

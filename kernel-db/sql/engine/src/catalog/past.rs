@@ -2,7 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Catalog, Emptied, Index, IndexState, Object, Table};
+use super::{Catalog, ColumnDef, Emptied, Index, IndexState, Object, PG_TEMP, Table};
+
+/// A hint for a snapshot that neither a branch nor a rollback can reach.
+pub const READ_DROPPED_TABLE: &str = "to read a dropped table, create it again with the same \
+    columns, and query it AS OF SYSTEM TIME the snapshot";
 
 /// See [`Catalog::as_of`].
 #[derive(Debug)]
@@ -58,6 +62,15 @@ impl Table {
     /// This earlier definition with the names, privileges and policies of `today`. None if it has a
     /// column that was dropped since, for which no rules exist.
     fn under_the_rules_of(&self, today: &Self) -> Option<Self> {
+        let mut table = self.with_the_rules_of(today);
+        for at in 0..self.visible_columns().len() {
+            let same = today.position_of(self.number_of(at))?;
+            table.columns[at].name.clone_from(&today.columns[same].name);
+        }
+        Some(table)
+    }
+
+    fn with_the_rules_of(&self, today: &Self) -> Self {
         let mut table = Self {
             meta: today.meta.clone(),
             schema: today.schema.clone(),
@@ -68,13 +81,21 @@ impl Table {
             capture: today.capture.clone(),
             ..self.clone()
         };
-        for at in 0..self.visible_columns().len() {
-            let same = today.position_of(self.number_of(at))?;
-            table.columns[at].name.clone_from(&today.columns[same].name);
-        }
         // The text of an expression has the earlier names.
         table.indexes.retain(Index::is_plain);
-        Some(table)
+        table
+    }
+
+    /// True if the rules of `other` can protect this table's rows.
+    fn is_declared_like(&self, other: &Self) -> bool {
+        let columns = |table: &Self| {
+            let columns = table.visible_columns().iter();
+            Vec::from_iter(columns.map(|column| (column.name.clone(), column.data_type)))
+        };
+        // The marks of personal data refer to columns by number.
+        let has_same_marks = self.personal == other.personal
+            && (self.personal.is_none() || self.dropped_columns == other.dropped_columns);
+        has_same_marks && columns(self) == columns(other)
     }
 }
 
@@ -122,7 +143,12 @@ impl Catalog {
         let (mut without, mut moved) = (BTreeSet::new(), BTreeMap::new());
         for table in self.all_tables() {
             let Some(old) = then.table_by_oid(table.meta.oid) else {
-                without.insert(table.id);
+                if let Some(read) = self.predecessor(table, then) {
+                    moved.insert(read.id, None);
+                    catalog.install(read.into());
+                } else {
+                    without.insert(table.id);
+                }
                 continue;
             };
             if old.meta.version == table.meta.version {
@@ -162,6 +188,22 @@ impl Catalog {
             moved,
             until_us: i64::MAX,
         }
+    }
+
+    /// The table of `then` that was dropped, and created again as `table` by the same owner with
+    /// the same columns. It has the rules of `table`.
+    fn predecessor(&self, table: &Table, then: &Self) -> Option<Table> {
+        let old = then.all_tables().find(|old| {
+            (&old.name, &old.schema, old.meta.owner)
+                == (&table.name, &table.schema, table.meta.owner)
+                && then.database_of(&old.meta) == self.database_of(&table.meta)
+        })?;
+        let has_type = |column: &ColumnDef| self.has_fields_of(then, column.data_type);
+        let is_usable = self.table_by_oid(old.meta.oid).is_none()
+            && !old.schema.starts_with(PG_TEMP)
+            && old.columns.iter().all(has_type)
+            && old.is_declared_like(table);
+        is_usable.then(|| old.with_the_rules_of(table))
     }
 
     /// False if the type has a composite type whose fields differ in `then`.

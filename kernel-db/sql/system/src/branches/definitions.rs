@@ -75,10 +75,10 @@ pub(super) fn differences(
         let [old, new] = [&mut old, &mut new].map(|fields| by_name(fields.remove(list)));
         let dropped = old
             .iter()
-            .filter(|(name, _)| new.iter().all(|own| own.0 != *name));
+            .filter(|(name, _)| new.iter().all(|part| part.0 != *name));
         lines.extend(dropped.map(|(name, _)| format!("- {part} {name}")));
         for (name, fields) in &new {
-            let before = old.iter().find(|own| own.0 == *name).map(|own| &own.1);
+            let before = old.iter().find(|part| part.0 == *name).map(|part| &part.1);
             let changes = changed(before.unwrap_or(&Fields::new()), fields, " ").join(", ");
             match before {
                 None => lines.push(format!("+ {part} {name}: {changes}")),

@@ -242,7 +242,11 @@ fn schema_changes(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Res
 /// Any role may listen on any channel of its database.
 fn notifications(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
     let mut opened = Opened::new(&args[0], ctx)?;
-    let database = ctx.env.context.as_ref().map_or(0, |own| own.database_id);
+    let database = ctx
+        .env
+        .context
+        .as_ref()
+        .map_or(0, |context| context.database_id);
     let bounds = (opened.record.branch.services_lane()).bounds(Space::Notifications, None);
     let mut rows = Vec::new();
     for (_, note) in Pages::new(bounds, HOME).collect(&mut *opened.store)? {

@@ -17,6 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::sync::OnceCell;
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::socket::{self, Identity, Relay};
@@ -29,6 +30,8 @@ const POLL: Duration = Duration::from_millis(100);
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const MOUNT_POINT: &str = "files";
+/// The start of the line with which a server fails.
+const FAILURE: &str = "dbos: ";
 /// The tasks of a job share one listing of the system's directories for this long.
 const LISTING_AGE_MAX: Duration = Duration::from_secs(1);
 
@@ -164,11 +167,14 @@ impl Endpoint {
 pub(super) struct Server {
     process: Child,
     output: BufReader<ChildStdout>,
+    /// Passes on its standard error, and returns the cause of a failure.
+    log: JoinHandle<Option<String>>,
     endpoint: Endpoint,
 }
 
 impl Server {
-    /// A private server is killed when it is dropped, and reports the paths that were used.
+    /// A private server connects at its first request, is killed when it is dropped, and reports the
+    /// paths that were used.
     pub async fn start(
         identity: &Identity,
         account: Option<&Account>,
@@ -193,20 +199,23 @@ impl Server {
             let _ = process.start_kill();
             let output = process.wait_with_output().await?.stderr;
             let output = String::from_utf8_lossy(&output);
-            let cause = output.lines().find_map(|line| line.strip_prefix("dbos: "));
+            let cause = output.lines().find_map(|line| line.strip_prefix(FAILURE));
             return Err(Error::other(cause.unwrap_or("the mount has not started")));
         }
-        if let Some(log) = process.stderr.take() {
-            tokio::spawn(async move {
-                let mut lines = BufReader::new(log).lines();
-                while let Ok(Some(line)) = lines.next_line().await {
-                    dbos_operation::notify(line);
-                }
-            });
-        }
+        let errors = process.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let log = tokio::spawn(async move {
+            let mut lines = BufReader::new(errors).lines();
+            let mut cause = None;
+            while let Ok(Some(line)) = lines.next_line().await {
+                cause = line.strip_prefix(FAILURE).map(String::from).or(cause);
+                dbos_operation::notify(line);
+            }
+            cause
+        });
         Ok(Self {
             process,
             output,
+            log,
             endpoint,
         })
     }
@@ -225,9 +234,12 @@ impl Server {
             return Ok(printed);
         }
         let _ = self.process.kill().await;
-        Err(Error::other(
-            "the mount of $DBOS_FILES has failed, and may have lost writes",
-        ))
+        let cause = timeout(POLL, self.log).await.ok().and_then(Result::ok);
+        let cause = cause.flatten().map(|cause| format!(": {cause}"));
+        Err(Error::other(format!(
+            "the mount of $DBOS_FILES has failed, and may have lost writes{}",
+            cause.unwrap_or_default()
+        )))
     }
 }
 

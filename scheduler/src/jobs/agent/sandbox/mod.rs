@@ -196,7 +196,8 @@ impl Access {
         self.files.directory().err()
     }
 
-    /// Ends the connections and a mount of its own. Returns the paths that the mount has served.
+    /// Ends the connections and a mount of its own. Returns the paths that the mount has served, or
+    /// an empty string if it had no request.
     pub async fn close(self) -> io::Result<String> {
         drop(self.relay);
         match self.server {

@@ -131,10 +131,10 @@ impl Model {
         let delay = (self.random)(150) as f64 / 1000.0;
         let kill = match (self.random)(8) {
             0 => format!(
-                "dbos cluster kill {}; wait; dbos cluster up",
+                "dbos cluster kill {}; wait || true; dbos cluster up",
                 1 + (self.random)(3)
             ),
-            1 => "kill -9 $!; wait".to_owned(),
+            1 => "kill -9 $! || true; wait || true".to_owned(),
             _ => {
                 let result = self.site.run(command);
                 assert_eq!(

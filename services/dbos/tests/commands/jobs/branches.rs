@@ -28,6 +28,11 @@ fn the_diff_shows_all_that_a_merge_writes() {
 }
 
 #[test]
+fn the_large_values_of_a_merge_outlive_the_branch_on_every_replica() {
+    Site::up("--nodes 3 --replicas 3 --partitions 2").play("branch_links");
+}
+
+#[test]
 fn files_messages_and_jobs_take_effect_at_the_merge() {
     Site::up(SMALL).play("branch_services");
 }

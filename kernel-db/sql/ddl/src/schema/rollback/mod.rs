@@ -16,7 +16,7 @@ use super::SchemaWork;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, Transaction, TxnEnv};
 use kernel_sql_engine::catalog::{
-    Catalog, DEFAULT_DATABASE, Database, Meta, Object, PUBLIC_ROLE, Role, Table,
+    Catalog, DEFAULT_DATABASE, Database, Meta, Object, PUBLIC_ROLE, READ_DROPPED_TABLE, Role, Table,
 };
 use kernel_sql_engine::exec::branch::is_temporary;
 use kernel_sql_engine::schema::Uncommitted;
@@ -162,17 +162,17 @@ fn check_same_cluster(now: &Catalog, then: &Catalog) -> Result<()> {
     if let Some(restore) = now.unfinished_restore() {
         return Err(restore.unfinished_error());
     }
-    let event = if !now.routes_like(then) {
-        "repartitioning"
+    if !now.routes_like(then) {
+        let hint = format!("go back to a time after the repartitioning; {READ_DROPPED_TABLE}");
+        Err(Error::unsupported("a rollback to before a repartitioning").hint(hint))
     } else if now.restore() != then.restore() {
-        "restore of a backup"
+        Err(
+            Error::unsupported("a rollback to before a restore of a backup")
+                .hint("go back to a time after the restore of a backup"),
+        )
     } else {
-        return Ok(());
-    };
-    Err(
-        Error::unsupported(format!("a rollback to before a {event}"))
-            .hint(format!("go back to a time after the {event}")),
-    )
+        Ok(())
+    }
 }
 
 /// True if a rollback can bring the object back.

@@ -144,17 +144,18 @@ impl Base {
     }
 
     /// The objects without the temporary ones.
-    pub fn lasting(&self, mut own: OwnObjects) -> OwnObjects {
+    pub fn lasting(&self, mut objects: OwnObjects) -> OwnObjects {
         let mut both = Catalog::clone(&self.then);
-        own.values()
+        objects
+            .values()
             .flatten()
             .for_each(|object| both.install(object.clone()));
         let is_lasting = |oid: &u32| {
             both.object(*oid)
-                .is_some_and(|own| !is_temporary(&both, own))
+                .is_some_and(|object| !is_temporary(&both, object))
         };
-        own.retain(|oid, _| is_lasting(oid));
-        own
+        objects.retain(|oid, _| is_lasting(oid));
+        objects
     }
 }
 

@@ -62,7 +62,7 @@ pub(crate) fn enter<'a>(
     };
     let log = ReadLog::find(branch).ok_or_else(ended)?;
     let reports_reads =
-        (env.context.as_ref()).is_some_and(|own| own.setting(REPORTS_READS).is_some());
+        (env.context.as_ref()).is_some_and(|context| context.setting(REPORTS_READS).is_some());
     let store = BranchStore::new(trunk, branch, &rules.modes, partition as Slot);
     Ok(store.with_log(log, reports_reads))
 }
@@ -113,8 +113,8 @@ pub fn require_owner(catalog: &Catalog, role: u32, record: &Record) -> Result<()
 
 /// The oid and the name of the database that holds the schema `parent`, or that is `parent`.
 pub fn database_of(catalog: &Catalog, parent: u32) -> (u32, &str) {
-    let mut above = std::iter::successors(catalog.object(parent), |own| {
-        catalog.object(own.meta().parent)
+    let mut above = std::iter::successors(catalog.object(parent), |object| {
+        catalog.object(object.meta().parent)
     });
     let database = above.find(|object| object.as_database().is_some());
     database.map_or((0, ""), |database| (database.oid(), database.name()))

@@ -162,7 +162,9 @@ impl Merge {
             }
             let mut rows = batch.iter().peekable();
             while let Some(first) = rows.peek().copied() {
-                let number = first[0].as_int().and_then(|own| usize::try_from(own).ok());
+                let number = first[0]
+                    .as_int()
+                    .and_then(|number| usize::try_from(number).ok());
                 let target = number.and_then(|number| self.targets.all.get(number));
                 let target =
                     Rc::clone(target.ok_or_else(|| Error::internal("a merged row has no table"))?);

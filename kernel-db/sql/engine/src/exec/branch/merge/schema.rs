@@ -83,7 +83,7 @@ fn fate(old: &Table, new: Option<&Arc<Table>>) -> Option<Fate> {
     };
     let mut columns = new.visible_columns().iter().zip(old.visible_columns());
     let has_old_parts = columns.all(|(new, old)| is_extension_of(new, old))
-        && (old.indexes.iter()).all(|index| new.indexes.iter().any(|own| own.id == index.id))
+        && (old.indexes.iter()).all(|index| new.indexes.iter().any(|kept| kept.id == index.id))
         && old.checks.iter().all(|check| new.checks.contains(check))
         && old
             .foreign_keys
@@ -250,7 +250,7 @@ impl Merge {
         let policies = object
             .as_table()
             .into_iter()
-            .flat_map(|own| &own.row_security.policies);
+            .flat_map(|table| &table.row_security.policies);
         let roles = grants.map(|grant| grant.grantee).chain([meta.owner]);
         used.extend(
             roles
@@ -289,8 +289,10 @@ impl Merge {
                 match user {
                     Object::Table(table) => {
                         let fates = &mut self.schema.fates;
-                        fates.retain(|(own, fate)| own.id != table.id || *fate != Fate::Extended);
-                        if fates.iter().all(|(own, _)| own.id != table.id) {
+                        fates.retain(|(listed, fate)| {
+                            listed.id != table.id || *fate != Fate::Extended
+                        });
+                        if fates.iter().all(|(listed, _)| listed.id != table.id) {
                             fates.push((Arc::clone(table), Fate::Altered));
                         }
                     }
@@ -311,7 +313,7 @@ impl Merge {
         let owns = |object: &Object| {
             let owner = object
                 .secured()
-                .map_or(object.meta().owner, |own| own.owner());
+                .map_or(object.meta().owner, |secured| secured.owner());
             self.trunk.has_privileges_of(self.role, owner)
         };
         let is_owned = |oid: u32| versions(oid).into_iter().flatten().next().is_some_and(owns);
@@ -329,7 +331,7 @@ impl Merge {
             let children = self
                 .trunk
                 .table_by_oid(oid)
-                .map(|own| own.referenced_by.clone());
+                .map(|table| table.referenced_by.clone());
             let users = self.trunk.dependents(oid).chain(self.trunk.children(oid));
             let linked = parents
                 .chain(children.into_iter().flatten())
@@ -344,7 +346,7 @@ impl Merge {
             if !permitted.contains(&oid) && !is_dropped_by_schema_owner {
                 return Err(denied(format!("must be owner of {}", described(object))));
             }
-            let place = |object: Option<&Object>| object.map(|own| own.meta().parent);
+            let place = |object: Option<&Object>| object.map(|object| object.meta().parent);
             if let Some(parent) = parent.and_then(Object::secured)
                 && new.is_some()
                 && place(old) != place(new)
@@ -358,7 +360,8 @@ impl Merge {
     /// The tables that the branch has changed, each before and after the merge.
     fn redefined_tables(&self) -> Vec<(Arc<Table>, Arc<Table>)> {
         let both = |table: &Arc<Table>| {
-            let [old, new] = [&self.trunk, &self.today].map(|own| own.table_by_oid(table.meta.oid));
+            let [old, new] =
+                [&self.trunk, &self.today].map(|catalog| catalog.table_by_oid(table.meta.oid));
             old.cloned().zip(new.cloned())
         };
         self.schema.tables.values().filter_map(both).collect()

@@ -120,8 +120,8 @@ impl Merge {
 
     /// The table that takes the rows under a storage id of the delta.
     fn table_today(&mut self, id: u32, writes: Writes) -> Result<Option<Arc<Table>>> {
-        if let Some(own) = self.schema.table(id) {
-            return Ok(Some(Arc::clone(own)));
+        if let Some(table) = self.schema.table(id) {
+            return Ok(Some(Arc::clone(table)));
         }
         // A table that the base lacks is temporary, or the branch has dropped it again.
         let then = self.base.then.table_by_id(id);
@@ -197,13 +197,16 @@ impl Merge {
             .visible_columns()
             .iter()
             .map(|column| column.data_type.scalar());
-        let mut enums = types.filter(|own| matches!(own, crate::DataType::Enum(_)));
-        enums.all(
-            |own| match (self.base.then.enum_of(own), self.trunk.enum_of(own)) {
+        let mut enums = types.filter(|data_type| matches!(data_type, crate::DataType::Enum(_)));
+        enums.all(|data_type| {
+            match (
+                self.base.then.enum_of(data_type),
+                self.trunk.enum_of(data_type),
+            ) {
                 (Ok(old), Ok(new)) => old.labels.iter().all(|label| new.labels.contains(label)),
                 _ => false,
-            },
-        )
+            }
+        })
     }
 
     /// True if nothing that gives the role its rights on the table has changed since the base.
