@@ -37,7 +37,15 @@ BEGIN
         SELECT d.key FROM dbos_branch_diff(in_branch, in_table) d
         WHERE d.old_row IS NOT NULL AND (starts_with(d.key ->> 'parent', '~')
             OR d.old_row -> 'file_id' = d.new_row -> 'file_id' AND d.old_row -> 'version' = d.new_row -> 'version'
-               AND d.old_row -> 'created_at' <> d.new_row -> 'created_at');
+               AND (d.old_row -> 'created_at' <> d.new_row -> 'created_at'
+                    OR d.new_row ->> 'kind' <> '0' AND (
+                        d.old_row -> 'blocks' <> d.new_row -> 'blocks' AND d.new_row ->> 'size' <> '0'
+                        OR d.new_row -> 'cut_size' NOT IN (d.old_row -> 'cut_size', d.new_row -> 'block_size')
+                        OR d.old_row -> 'links' <> d.new_row -> 'links' AND d.new_row -> 'file_id' NOT IN (
+                            SELECT s.inode FROM dbos_branch.rows_of(in_branch, in_name) e
+                            CROSS JOIN LATERAL (VALUES (e.old_row -> 'file_id'), (e.new_row -> 'file_id')) AS s (inode)
+                            WHERE s.inode IS NOT NULL
+                                AND e.old_row -> 'file_id' IS DISTINCT FROM e.new_row -> 'file_id'))));
     ELSIF in_name = 'fs.block_permit' THEN
         RETURN;  -- Its rows follow from those of fs.block_claim.
     ELSIF dbos_branch.is_of_blocks(in_name) OR in_name = 'fs.xattr' THEN

@@ -18,7 +18,8 @@ BEGIN
     -- The conflict of a block or a detached entry repeats that of its file.
     WHERE NOT (dbos_branch.is_of_blocks(c.table_name) OR starts_with(coalesce(c.place, ''), '~'))
         OR NOT EXISTS (SELECT 1 FROM listed f WHERE starts_with(f.place, '/'));
-    IF to_regclass('fs.tree') IS NULL THEN
+    -- The next statement needs the right to read the entries.
+    IF NOT EXISTS (SELECT 1 FROM dbos_branch.rows_of(in_branch, 'public.directory')) THEN
         RETURN;
     END IF;
     RETURN QUERY

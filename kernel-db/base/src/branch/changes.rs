@@ -134,7 +134,8 @@ impl Changes {
         while bytes < PAGE_BYTES
             && let Some((key, value)) = self.waiting.next()
         {
-            let key = trunk_key(&key);
+            // A slice would keep the whole page in memory.
+            let key = Bytes::copy_from_slice(&trunk_key(&key));
             let base = store.get_for(Purpose::Base(self.branch), &key, slot)?;
             bytes += base.as_ref().map_or(0, Bytes::len);
             let (writer, row) = (Writer::of(&value).ok_or_else(damaged)?, row_of(value));

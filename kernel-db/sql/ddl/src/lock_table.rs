@@ -2,10 +2,13 @@
 //!
 //! PostgreSQL's eight modes map to three. No mode blocks a plain read, which uses a snapshot.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use super::{Change, DdlStatement};
 use kernel_base::branch;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Catalog, Key, Privileges, Relation, Table};
+use kernel_sql_engine::catalog::{Catalog, Key, Meta, Object, Privileges, Relation, Table};
 use kernel_sql_engine::exec::branch::note_table_lock;
 use kernel_sql_engine::schema::{Lock, Mode};
 use kernel_sql_syntax::ddl::lock_table::{LockTable, TableLockMode};
@@ -29,6 +32,30 @@ fn lock_of(mode: TableLockMode) -> (Mode, Privileges) {
 fn is_fixed(catalog: &Catalog, table: &Table) -> bool {
     let rules = catalog.branch.as_ref();
     rules.is_some_and(|rules| rules.modes.of(table.id) != branch::Mode::Plain)
+}
+
+/// The tables that a view reads, as far as the owner of each view on the way may lock them.
+fn tables_below(catalog: &Catalog, view: &Meta, privileges: Privileges) -> Vec<Arc<Table>> {
+    let mut tables = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut views = vec![view];
+    while let Some(view) = views.pop() {
+        let may_lock = |object: &&Object| {
+            let secured = object.secured();
+            secured.is_some_and(|it| catalog.require_of(view.owner, it, privileges).is_ok())
+        };
+        let used = view.depends.iter().filter_map(|oid| catalog.object(*oid));
+        for object in used.filter(may_lock).filter(|used| seen.insert(used.oid())) {
+            match object {
+                Object::View(inner) => views.push(&inner.meta),
+                Object::Table(table) if !table.is_audit() && !is_fixed(catalog, table) => {
+                    tables.push(Arc::clone(table));
+                }
+                _ => {}
+            }
+        }
+    }
+    tables
 }
 
 impl DdlStatement for LockTable {
@@ -59,11 +86,17 @@ impl DdlStatement for LockTable {
                     // Exclusive lockers queue at the object, or each could get some partitions.
                     locks.push((Lock::Catalog(Key::object(table.meta.oid)), mode));
                     locks.push((Lock::Table(table.id), mode));
-                    tables.push(std::sync::Arc::clone(table));
+                    tables.push(Arc::clone(table));
                 }
                 Some(Relation::View(view)) => {
                     change.catalog.require(view.secured(), privileges)?;
                     locks.push((Lock::Catalog(Key::object(view.meta.oid)), mode));
+                    let below = tables_below(&change.catalog, &view.meta, privileges);
+                    for table in below.into_iter().filter(|_| mode != Mode::Use) {
+                        locks.push((Lock::Catalog(Key::object(table.meta.oid)), mode));
+                        locks.push((Lock::Table(table.id), mode));
+                        tables.push(table);
+                    }
                 }
                 Some(_) => {
                     let message = format!("cannot lock relation \"{name}\"");

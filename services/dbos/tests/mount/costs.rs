@@ -192,21 +192,29 @@ fn a_large_file_is_written_once_under_memory_durability_and_without_restarts() {
     // The first transactions make the file parallel.
     file.write_all(&content[..8 << 20]).unwrap();
     file.sync_all().unwrap();
-    let mut counts = [0.0; 2];
+    let mut counts = [0.0; 5];
     let (_, written) = cost(&system, SIZE, || {
-        let names = ["dbos_statement_runs_total", "dbos_group_commit_index"];
+        let names = [
+            "dbos_statement_runs_total",
+            "dbos_group_commit_index{group=\"1\"",
+            "dbos_group_commit_index{group=\"2\"",
+            "dbos_group_commit_index{group=\"3\"",
+            "dbos_group_commit_index{group=\"4\"",
+        ];
         counts = growth(&system, names, SIZE >> 22, || {
             file.write_all(&content).unwrap();
             file.sync_all().unwrap();
         });
     });
     assert!((1.0..1.1).contains(&written), "{written}");
-    // For 4 MiB: the blocks of four partitions and their record. The gateway runs only the claim,
-    // and the record that completes a block.
-    let [runs, entries] = counts;
+    // For 4 MiB, the gateway runs only the claim, and the record that completes a block. Each
+    // partition logs its blocks once, and its share of the claims; a two-phase commit would log two
+    // entries. The file's home also logs the records, whose number depends on the timing.
+    let [runs, mut entries @ ..] = counts;
+    entries.sort_by(f64::total_cmp);
     assert!(
-        runs < 2.0 && entries < 7.0,
-        "{runs} runs, {entries} entries"
+        runs < 2.0 && entries[2] < 2.0,
+        "{runs} runs, {entries:?} entries"
     );
     drop(file);
     assert_same(&fs::read(mount.join("f")).unwrap()[8 << 20..], &content);

@@ -50,6 +50,7 @@ pub(super) fn truncate_tables(change: &mut Change<'_>, truncate: &Truncate) -> R
         check_no_pending(change, table, "TRUNCATE")?;
         if change.catalog.branch.is_some() {
             change.lock_table(table)?;
+            change.with_executor(|ctx| branch::note_table_lock(table, ctx))?;
             change.with_executor(|ctx| branch::delete_all(table, ctx))?;
             if change.may_write(Format::BranchMarks) {
                 let key = table.id.to_be_bytes();

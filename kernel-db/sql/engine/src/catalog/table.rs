@@ -191,6 +191,14 @@ pub struct Table {
 }
 
 impl Table {
+    /// True if other tables have at most gained or lost foreign keys to this one since `old`.
+    pub fn differs_only_in_referrers(&self, old: &Self) -> bool {
+        let mut rest = self.clone();
+        rest.meta.version = old.meta.version;
+        rest.referenced_by.clone_from(&old.referenced_by);
+        rest == *old
+    }
+
     /// The id that stays the same for the life of the table.
     pub fn object_id(&self) -> u32 {
         self.meta.oid

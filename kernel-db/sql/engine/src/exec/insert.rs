@@ -7,6 +7,7 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 
+use super::branch::note_row_locks;
 use super::counters::next_counter;
 use super::eval::eval_all;
 use super::heads::{self, Fields};
@@ -398,7 +399,11 @@ impl Insertion<'_> {
             Some(early) => early.row.take(),
             None => self.changed(&both, assignments, filter, ctx)?,
         };
-        let Some(mut new) = new else { return Ok(None) };
+        let Some(mut new) = new else {
+            // The statement has only locked the row.
+            note_row_locks(&[lock_of(table, old)], update_lock(rules).mode, ctx)?;
+            return Ok(None);
+        };
         if !triggers::before_row(rules, Some(old), Some(&mut new), ctx)? {
             return Ok(None);
         }

@@ -11,7 +11,7 @@
 use serde_json::{Map, Value as Json, json};
 
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Catalog, Object, Table};
+use kernel_sql_engine::catalog::{Catalog, Object, PUBLIC_ROLE, Privileges, Table};
 
 /// These fields follow from others, or say when and where something is stored.
 const DERIVED: [&str; 21] = [
@@ -120,18 +120,28 @@ fn by_name(list: Option<Json>) -> Vec<(String, Fields)> {
     parts.into_iter().filter_map(named).collect()
 }
 
+fn name_in(catalog: &Catalog, oid: u32) -> Json {
+    match (catalog.role_by_oid(oid), catalog.object(oid)) {
+        (Some(role), _) => json!(role.name),
+        (_, Some(object)) => json!(object.name()),
+        _ if oid == PUBLIC_ROLE => json!("PUBLIC"),
+        _ => json!(oid),
+    }
+}
+
 fn fields(catalog: &Catalog, object: &Object) -> Result<Fields> {
     let stored: Map<String, Json> = serde_json::from_slice(&object.to_bytes()?)
         .map_err(|error| Error::internal(format!("catalogue: {error}")))?;
     let mut json = stored.into_values().next().unwrap_or_default();
-    let name_of = |oid: u32| json!(catalog.object(oid).map_or("PUBLIC", Object::name));
+    let name_of = |oid: u32| name_in(catalog, oid);
     let meta = object.meta();
     let grants = meta.acl.iter().flat_map(|acl| acl.entries()).map(|grant| {
-        let privileges = grant.privileges.each().map(|(_, name, _)| name);
-        json!([
-            name_of(grant.grantee),
-            privileges.collect::<Vec<_>>().join(" ")
-        ])
+        let names = |set: Privileges| Vec::from_iter(set.each().map(|(_, name, _)| name)).join(" ");
+        let mut privileges = names(grant.privileges);
+        if grant.options != Privileges::NONE {
+            privileges += &format!(", may grant {}", names(grant.options));
+        }
+        json!([name_of(grant.grantee), privileges])
     });
     json["meta"] = Json::Null;
     json["comment"] = json!(meta.comment);
@@ -148,7 +158,7 @@ fn fields(catalog: &Catalog, object: &Object) -> Result<Fields> {
 
 /// Puts names in the place of positions, numbers and oids.
 fn name_parts(catalog: &Catalog, table: &Table, json: &mut Json) {
-    let name_of = |oid: u32| json!(catalog.object(oid).map_or("PUBLIC", Object::name));
+    let name_of = |oid: u32| name_in(catalog, oid);
     let named = |table: &Table, numbers: &[u16]| -> Json {
         let positions = numbers
             .iter()

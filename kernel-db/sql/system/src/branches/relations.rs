@@ -10,7 +10,7 @@ use kernel_base::branch::{BranchStore, Mode, Pages, Space, refused};
 use kernel_base::error::{Error, Result};
 use kernel_base::notifications::Notification;
 use kernel_base::transaction::Store;
-use kernel_sql_engine::catalog::{CaptureLevel, Catalog, Table, oid};
+use kernel_sql_engine::catalog::{CaptureLevel, Catalog, Object, Table, oid};
 use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::branch::{self, Base, Diff, OwnObjects};
 use kernel_sql_engine::exec::{ExecCtx, keys, row_bytes};
@@ -225,6 +225,12 @@ fn schema_changes(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Res
         let old = opened.base.then.object(*oid);
         let (object, action) = match (old, new) {
             (None, Some(new)) => (new, "created"),
+            // The referring table shows its foreign key.
+            (Some(Object::Table(old)), Some(Object::Table(new)))
+                if new.differs_only_in_referrers(old) =>
+            {
+                continue;
+            }
             (Some(_), Some(new)) => (new, "changed"),
             (Some(old), None) => (old, "dropped"),
             (None, None) => continue,

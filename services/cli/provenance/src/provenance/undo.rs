@@ -56,7 +56,7 @@ pub struct UndoArgs {
     /// Revert the writes of this workflow
     #[arg(long, value_name = "ID", requires = "since")]
     workflow: Option<String>,
-    /// Revert the last merge of a branch with this name
+    /// Revert the transaction that has last merged a branch with this name
     #[arg(long, value_name = "BRANCH", conflicts_with_all = ["user", "job", "workflow"])]
     merge: Option<String>,
     /// From this time, such as '2026-01-31 14:00' (local unless it has an offset), or this long
@@ -164,6 +164,7 @@ async fn request(client: &Client, args: UndoArgs) -> Result<Request> {
             Failure::not_found(format!("no merge of a branch {name} is recorded"))
                 .hint("the table dbos_branch.merge lists the merges of the last 90 days")
         })?;
+        tell("the undo covers all writes of the transaction that has merged the branch");
         since = Some(merge.began_at - CLOCK_SLACK);
         merges.push(merge);
     }

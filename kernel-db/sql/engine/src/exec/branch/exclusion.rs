@@ -66,7 +66,7 @@ pub fn note_row_locks(rows: &[SlotKey], mode: LockMode, ctx: &mut ExecCtx<'_>) -
     Ok(())
 }
 
-/// For a LOCK TABLE that keeps writers out. The whole table then counts as read.
+/// For TRUNCATE, and a LOCK TABLE that keeps writers out. The whole table then counts as read.
 pub fn note_table_lock(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<()> {
     if is_shared_by_programs(table, ctx)
         && let Some(log) = marked_log(ctx)?

@@ -9,6 +9,7 @@ mod choices;
 mod contested;
 mod plan;
 mod replay;
+mod versions;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! Decides what each contested path of one user becomes, from the base, the branch and the trunk.
+//!
+//! The paths of one rename or hard link get one side together, so that no file loses all its names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,24 +10,8 @@ use dbos_operation::Result;
 use serde_json::json;
 
 use super::choices::{Choices, Take};
+use super::versions::{Attributes, Version, Versions, content, groups, is_unchanged};
 use crate::branch::sides::File;
-
-type Xattrs = BTreeMap<Vec<u8>, Vec<u8>>;
-
-#[derive(Clone, PartialEq)]
-pub struct Attributes {
-    pub mode: u32,
-    pub uid: Option<u32>,
-    pub gid: Option<u32>,
-    pub xattrs: Xattrs,
-}
-
-/// What one side has at a path.
-#[derive(Clone)]
-pub struct Version {
-    pub inode: Inode,
-    pub attributes: Attributes,
-}
 
 pub enum Action {
     Keep,
@@ -48,6 +34,8 @@ pub struct Plan {
     pub theirs: Volume,
     /// A directory comes before its entries.
     pub steps: BTreeMap<String, Step>,
+    /// The inodes with several names that neither side has written. A copy would split them.
+    pub intact: BTreeSet<i64>,
     /// The reason, by path.
     conflicts: BTreeMap<String, &'static str>,
 }
@@ -55,70 +43,6 @@ pub struct Plan {
 pub fn parent_of(path: &str) -> &str {
     let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
     if parent.is_empty() { "/" } else { parent }
-}
-
-impl Version {
-    async fn find(volume: &Volume, path: &str) -> Result<Option<Self>> {
-        let Some(inode) = volume.find(path).await? else {
-            return Ok(None);
-        };
-        let mut attributes = Attributes {
-            mode: inode.mode,
-            uid: inode.uid,
-            gid: inode.gid,
-            xattrs: Xattrs::new(),
-        };
-        if inode.has_xattrs {
-            attributes.xattrs.extend(volume.xattrs(inode.number).await?);
-        }
-        Ok(Some(Self { inode, attributes }))
-    }
-
-    /// For the base's version: true if `later` has not been written since. All directories are alike.
-    fn has_content_of(&self, later: &Self) -> bool {
-        let content = |inode: &Inode| {
-            (!inode.is_directory()).then_some((inode.number, inode.version, inode.size))
-        };
-        content(&self.inode) == content(&later.inode)
-    }
-}
-
-fn is_unchanged(base: Option<&Version>, later: Option<&Version>) -> bool {
-    match (base, later) {
-        (Some(base), Some(later)) => {
-            base.has_content_of(later) && base.attributes == later.attributes
-        }
-        _ => base.is_none() && later.is_none(),
-    }
-}
-
-/// The value of the side that has changed it. None if both have, in different ways.
-fn combined<T: PartialEq>(base: T, ours: T, theirs: T) -> Option<T> {
-    if theirs == base || theirs == ours {
-        Some(ours)
-    } else {
-        (ours == base).then_some(theirs)
-    }
-}
-
-impl Attributes {
-    fn combined([base, ours, theirs]: [&Self; 3]) -> Option<Self> {
-        let mut xattrs = Xattrs::new();
-        for name in ours.xattrs.keys().chain(theirs.xattrs.keys()) {
-            let value = combined(
-                base.xattrs.get(name),
-                ours.xattrs.get(name),
-                theirs.xattrs.get(name),
-            )?;
-            xattrs.extend(value.map(|value| (name.clone(), value.clone())));
-        }
-        Some(Self {
-            mode: combined(base.mode, ours.mode, theirs.mode)?,
-            uid: combined(base.uid, ours.uid, theirs.uid)?,
-            gid: combined(base.gid, ours.gid, theirs.gid)?,
-            xattrs,
-        })
-    }
 }
 
 impl Action {
@@ -153,16 +77,54 @@ impl Plan {
             ours,
             theirs,
             steps: BTreeMap::new(),
+            intact: BTreeSet::new(),
             conflicts: BTreeMap::new(),
         };
+        let mut all = Vec::new();
         for path in paths.iter().filter(|path| path.starts_with('/')) {
-            plan.decide(&base, path, choices).await?;
-            plan.provide_parent(path, choices).await?;
+            all.push(Versions::find([&base, &plan.ours, &plan.theirs], path).await?);
         }
-        for path in paths.iter().rev().filter(|path| path.starts_with('/')) {
-            plan.empty_directory(path, choices).await?;
+        let groups = groups(&all);
+        let groups = groups.iter().map(|group| group.iter().map(|at| &all[*at]));
+        let groups: Vec<Vec<&Versions>> = groups.map(Iterator::collect).collect();
+        for group in &groups {
+            let mut inodes = group.iter().flat_map(|versions| versions.inodes());
+            // The entries of a directory decide whether it stays.
+            let size = if inodes.all(Inode::is_directory) {
+                1
+            } else {
+                group.len()
+            };
+            for part in group.chunks(size) {
+                plan.decide(&base, part, choices).await?;
+            }
         }
-        Ok(plan)
+        let is_copied = |plan: &Self, versions: &Versions| {
+            matches!(plan.steps[&versions.path].action, Action::Copy(_))
+        };
+        let mut copied = Vec::new();
+        for group in &groups {
+            let targets = group.iter().filter(|versions| is_copied(&plan, versions));
+            copied.extend(targets.map(|target| (*target, group)));
+        }
+        for versions in &all {
+            plan.provide_parent(&versions.path, choices).await?;
+        }
+        loop {
+            // The source of a rename stays if its target is given up.
+            for (_, group) in copied
+                .extract_if(.., |(target, _)| !is_copied(&plan, target))
+                .collect::<Vec<_>>()
+            {
+                group.iter().for_each(|versions| plan.keep(&versions.path));
+            }
+            for versions in all.iter().rev() {
+                plan.empty_directory(&versions.path, choices).await?;
+            }
+            if copied.iter().all(|(target, _)| is_copied(&plan, target)) {
+                return Ok(plan);
+            }
+        }
     }
 
     pub fn conflicts(&self) -> impl Iterator<Item = Conflict> {
@@ -172,46 +134,105 @@ impl Plan {
         })
     }
 
-    async fn decide(&mut self, volume: &Volume, path: &str, choices: &Choices) -> Result<()> {
-        let (base, ours, theirs) = tokio::try_join!(
-            Version::find(volume, path),
-            Version::find(&self.ours, path),
-            Version::find(&self.theirs, path)
-        )?;
-        let is_no_file = ours.as_ref().is_none_or(|ours| ours.inode.is_directory());
-        let mut action = None;
-        if is_unchanged(base.as_ref(), ours.as_ref())
-            || is_no_file && is_unchanged(ours.as_ref(), theirs.as_ref())
-        {
-            action = Some(Action::Keep);
-        } else if is_unchanged(base.as_ref(), theirs.as_ref()) {
-            action = Some(Action::taking(ours.clone()));
-        } else if choices.combines
-            && let Some((ours, theirs)) = ours.as_ref().zip(theirs.as_ref())
-        {
-            let base = base.as_ref().map(|base| (volume, base));
-            action = self.combine(base, ours, theirs).await?;
+    /// Decides paths that belong together.
+    async fn decide(
+        &mut self,
+        base: &Volume,
+        group: &[&Versions],
+        choices: &Choices,
+    ) -> Result<()> {
+        // A combined file is written under one name.
+        let combines = choices.combines && !group.iter().any(|path| path.has_hard_links());
+        let mut open = Vec::new();
+        for versions in group {
+            let action = self.reconcile(base, versions, combines).await?;
+            open.extend(action.is_none().then_some(*versions));
+            self.set(versions, action.unwrap_or(Action::Keep));
+            self.note_intact(base, versions).await?;
         }
-        let action = action.unwrap_or_else(|| match choices.for_path(path) {
-            Some(Take::Branch) => Action::taking(ours),
-            Some(Take::Trunk) => Action::Keep,
-            None => {
-                let reason = match (&base, &theirs) {
-                    (None, _) => "the trunk has created it",
-                    (_, None) => "the trunk has deleted it",
-                    _ => "the trunk has changed it",
-                };
-                self.conflicts.insert(path.to_owned(), reason);
-                Action::Keep
+        if open.is_empty() {
+            return Ok(());
+        }
+        let takes = Vec::from_iter(open.iter().filter_map(|open| choices.for_path(&open.path)));
+        let is_mixed = takes.iter().any(|take| *take != takes[0]);
+        if takes.first() == Some(&Take::Branch) && !is_mixed {
+            return self.take_branch(group).await;
+        }
+        group.iter().for_each(|versions| self.keep(&versions.path));
+        for versions in open.iter().filter(|_| takes.is_empty() || is_mixed) {
+            let reason = match (&versions.base, &versions.theirs) {
+                _ if is_mixed => "all paths of a rename or a hard link need the same side",
+                (None, _) => "the trunk has created it",
+                (_, None) => "the trunk has deleted or renamed it",
+                _ => "the trunk has changed it",
+            };
+            self.conflicts.insert(versions.path.clone(), reason);
+        }
+        Ok(())
+    }
+
+    fn set(&mut self, versions: &Versions, action: Action) {
+        let present = versions.theirs.clone();
+        (self.steps).insert(versions.path.clone(), Step { present, action });
+    }
+
+    /// None if the user must take a side.
+    async fn reconcile(
+        &self,
+        volume: &Volume,
+        versions: &Versions,
+        combines: bool,
+    ) -> Result<Option<Action>> {
+        let [base, ours, theirs] =
+            [&versions.base, &versions.ours, &versions.theirs].map(Option::as_ref);
+        let is_no_file = ours.is_none_or(|ours| ours.inode.is_directory());
+        if is_unchanged(base, ours) {
+            Ok(Some(Action::Keep))
+        } else if is_no_file && is_unchanged(ours, theirs) {
+            let is_agreed = self.moved_by_trunk(versions).await?.is_none();
+            Ok(is_agreed.then_some(Action::Keep))
+        } else if is_unchanged(base, theirs) {
+            Ok(Some(Action::taking(ours.cloned())))
+        } else if let Some((ours, theirs)) = ours.zip(theirs).filter(|_| combines) {
+            self.combine(base.map(|base| (volume, base)), ours, theirs)
+                .await
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// The trunk's new name of a file that the branch has deleted or renamed too.
+    async fn moved_by_trunk(&self, versions: &Versions) -> Result<Option<Inode>> {
+        match (&versions.base, &versions.ours, &versions.theirs) {
+            (Some(base), None, None) if !base.inode.is_directory() && base.inode.links == 1 => {
+                let moved = self.theirs.inode(base.inode.number).await?;
+                Ok(moved.filter(|inode| inode.parent.starts_with('/')))
             }
-        });
-        self.steps.insert(
-            path.to_owned(),
-            Step {
-                present: theirs,
-                action,
-            },
-        );
+            _ => Ok(None),
+        }
+    }
+
+    async fn take_branch(&mut self, group: &[&Versions]) -> Result<()> {
+        for versions in group {
+            self.set(versions, Action::taking(versions.ours.clone()));
+            if let Some(moved) = self.moved_by_trunk(versions).await?
+                && !self.steps.contains_key(&moved.path())
+            {
+                self.remove_tree(moved).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn note_intact(&mut self, base: &Volume, versions: &Versions) -> Result<()> {
+        let ours = versions.ours.as_ref().map(|ours| &ours.inode);
+        if let Some(ours) = ours.filter(|ours| !ours.is_directory() && ours.links > 1) {
+            let others = tokio::try_join!(base.inode(ours.number), self.theirs.inode(ours.number))?;
+            let is_same =
+                |other: Option<Inode>| other.is_some_and(|it| content(&it) == content(ours));
+            self.intact
+                .extend((is_same(others.0) && is_same(others.1)).then_some(ours.number));
+        }
         Ok(())
     }
 

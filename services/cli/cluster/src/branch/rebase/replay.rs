@@ -6,7 +6,8 @@ use std::time::SystemTime;
 use dbfs::posix::{Changes, Inode, Rename, Volume, Write};
 use dbos_operation::Result;
 
-use super::plan::{Action, Attributes, Plan, Step, Version, parent_of};
+use super::plan::{Action, Plan, Step, parent_of};
+use super::versions::{Attributes, Version};
 
 /// The kernel has applied the branch's count, although it has left out some subdirectories.
 const COUNT_LINKS: &str = "UPDATE directory d SET links = 2 + (SELECT count(*) FROM directory s \
@@ -88,6 +89,14 @@ async fn copy(
     let parent = volume.resolve(parent_of(path)).await?.number;
     if let Some(first) = copies.get(&ours.inode.number) {
         return Ok(volume.link(*first, parent, name_of(path), None).await?);
+    }
+    if plan.intact.contains(&ours.inode.number)
+        && let Some(other) = volume.inode(ours.inode.number).await?
+        && other.parent.starts_with('/')
+    {
+        return Ok(volume
+            .link(other.number, parent, name_of(path), None)
+            .await?);
     }
     // The copy has its number as its name.
     let number = volume.copy_from(&plan.ours, &ours.inode, parent).await?;

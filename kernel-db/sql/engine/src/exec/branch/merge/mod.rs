@@ -20,6 +20,7 @@ mod apply;
 mod choices;
 mod compare;
 mod conflicts;
+mod object_rights;
 mod reads;
 mod rebase;
 mod schema;

@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::conflicts::Subject;
+use super::object_rights::ObjectRights;
 use super::target::has_columns_of;
 use super::{Goal, Merge};
-use crate::catalog::{Catalog, ColumnDef, Object, Privileges, Table, denied};
+use crate::catalog::{Catalog, ColumnDef, Index, Object, Table};
 use crate::exec::branch::{OwnObjects, acting, handle_for, own_objects};
 use crate::exec::{ExecCtx, capture, rebuild, validate_foreign_key};
 use crate::plan::Link;
@@ -127,6 +128,13 @@ fn has_interface_of(now: &Object, then: &Object) -> bool {
         }
 }
 
+/// True if a foreign key to `then` can refer to `now`.
+fn has_keys_of(now: &Table, then: &Table) -> bool {
+    let is_kept = |old: &Index| now.indexes.iter().any(|new| new.id == old.id);
+    (&now.primary_key, now.cluster_local) == (&then.primary_key, then.cluster_local)
+        && then.indexes.iter().all(is_kept)
+}
+
 /// The definition with which the rows of the delta are written.
 fn for_rows(new: &Table, old: Option<&Arc<Table>>) -> Arc<Table> {
     let mut table = new.clone();
@@ -144,12 +152,13 @@ impl Merge {
     /// Gives the transaction the branch's objects, or notes their conflicts.
     pub(super) fn merge_schema(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let objects = own_objects(self.record.branch, self.source.store(ctx))?;
-        let objects = self.base.lasting(objects);
+        let mut objects = self.base.lasting(objects);
+        let referenced = self.take_referenced(&mut objects);
         if objects.is_empty() {
             return Ok(());
         }
         let mut merged = Catalog::clone(&self.trunk);
-        for (oid, object) in &objects {
+        for (oid, object) in objects.iter().chain(&referenced) {
             match object {
                 Some(object) => merged.install(object.clone()),
                 None => drop(merged.uninstall(*oid)),
@@ -172,7 +181,14 @@ impl Merge {
             self.today = Arc::new(merged);
             return Ok(());
         }
-        self.require_rights(&merged)?;
+        let rights = ObjectRights {
+            role: self.role,
+            trunk: &self.trunk,
+            merged: &merged,
+            objects: &objects,
+        };
+        rights.require()?;
+        objects.extend(referenced);
         extensions::merge_objects(objects, &self.record.name, ctx)?;
         self.today = Arc::clone(ctx.catalog());
         // The events of its new rows follow.
@@ -185,6 +201,40 @@ impl Merge {
             let catalog = handle_for(&self.today, table, self.role);
             acting(&catalog, ctx, |ctx| capture::truncate(table, ctx))
         })
+    }
+
+    /// Removes the tables of which only the list of referring tables has changed. Returns each as
+    /// the trunk has it, with that change. A table whose keys may no longer fit stays, and conflicts.
+    fn take_referenced(&self, objects: &mut OwnObjects) -> OwnObjects {
+        let mut referenced = OwnObjects::new();
+        objects.retain(|oid, ours| {
+            let versions = [
+                self.base.then.object(*oid),
+                ours.as_ref(),
+                self.trunk.object(*oid),
+            ];
+            let [Some(base), Some(ours), Some(theirs)] = versions else {
+                return true;
+            };
+            let tables = [base, ours, theirs].map(Object::as_table);
+            let [Some(base_table), Some(ours), Some(table)] = tables else {
+                return true;
+            };
+            if !ours.differs_only_in_referrers(base_table)
+                || !has_interface_of(theirs, base)
+                || !has_keys_of(table, base_table)
+            {
+                return true;
+            }
+            let mut table = Table::clone(table);
+            let was_there = |child: &u32| base_table.referenced_by.contains(child);
+            let children = &mut table.referenced_by;
+            children.retain(|child| !was_there(child) || ours.referenced_by.contains(child));
+            children.extend(ours.referenced_by.iter().filter(|child| !was_there(child)));
+            referenced.insert(*oid, Some(table.into()));
+            false
+        });
+        referenced
     }
 
     fn is_changed_on_trunk(&self, oid: u32) -> bool {
@@ -274,9 +324,13 @@ impl Merge {
                 .extend(new_table.map(|new| (new.id, for_rows(new, old))));
             let fate = old.and_then(|old| Some((Arc::clone(old), fate(old, new_table)?)));
             self.schema.fates.extend(fate);
-            if let Some(Object::Domain(_) | Object::Composite(_)) = self.trunk.object(*oid) {
-                types.push(*oid);
-            }
+            let changes_values = match self.trunk.object(*oid) {
+                Some(Object::Domain(_) | Object::Composite(_)) => true,
+                Some(Object::Enum(old)) => !matches!(new, Some(Object::Enum(new))
+                    if old.labels.iter().all(|label| new.labels.contains(label))),
+                _ => false,
+            };
+            types.extend(changes_values.then_some(*oid));
         }
         // The trunk's new values of a changed type have not passed that change.
         let mut seen = BTreeSet::new();
@@ -301,60 +355,6 @@ impl Merge {
                 }
             }
         }
-    }
-
-    /// 42501 unless the merging role could make each change on the trunk. A change that follows
-    /// from that of a linked object, as with CASCADE, needs only the right to change that one.
-    fn require_rights(&self, merged: &Catalog) -> Result<()> {
-        if self.trunk.is_superuser_role(self.role) {
-            return Ok(());
-        }
-        let versions = |oid: u32| [self.trunk.object(oid), merged.object(oid)];
-        let owns = |object: &Object| {
-            let owner = object
-                .secured()
-                .map_or(object.meta().owner, |secured| secured.owner());
-            self.trunk.has_privileges_of(self.role, owner)
-        };
-        let is_owned = |oid: u32| versions(oid).into_iter().flatten().next().is_some_and(owns);
-        let mut permitted = BTreeSet::from_iter(self.schema.objects.keys().copied());
-        permitted.retain(|oid| is_owned(*oid));
-        let mut pending = Vec::from_iter(permitted.iter().copied());
-        while let Some(oid) = pending.pop() {
-            let tables = versions(oid)
-                .into_iter()
-                .flatten()
-                .filter_map(Object::as_table);
-            let parents = tables
-                .flat_map(|table| &table.foreign_keys)
-                .map(|key| key.parent);
-            let children = self
-                .trunk
-                .table_by_oid(oid)
-                .map(|table| table.referenced_by.clone());
-            let users = self.trunk.dependents(oid).chain(self.trunk.children(oid));
-            let linked = parents
-                .chain(children.into_iter().flatten())
-                .chain(users.map(Object::oid));
-            pending.extend(linked.filter(|oid| self.schema.has(*oid) && permitted.insert(*oid)));
-        }
-        for &oid in self.schema.objects.keys() {
-            let [old, new] = versions(oid);
-            let Some(object) = new.or(old) else { continue };
-            let parent = merged.object(object.meta().parent);
-            let is_dropped_by_schema_owner = new.is_none() && parent.is_some_and(owns);
-            if !permitted.contains(&oid) && !is_dropped_by_schema_owner {
-                return Err(denied(format!("must be owner of {}", described(object))));
-            }
-            let place = |object: Option<&Object>| object.map(|object| object.meta().parent);
-            if let Some(parent) = parent.and_then(Object::secured)
-                && new.is_some()
-                && place(old) != place(new)
-            {
-                merged.require_of(self.role, parent, Privileges::CREATE)?;
-            }
-        }
-        Ok(())
     }
 
     /// The tables that the branch has changed, each before and after the merge.

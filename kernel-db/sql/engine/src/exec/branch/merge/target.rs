@@ -91,6 +91,13 @@ pub(super) struct Targets {
     known: HashMap<(u32, Writes), Option<Rc<Target>>>,
 }
 
+fn trigger_reason(trigger: &Trigger) -> String {
+    format!(
+        "the trunk has added or changed the trigger {}",
+        trigger.name
+    )
+}
+
 impl Merge {
     pub(super) fn is_of_user(&self, id: u32) -> bool {
         self.base.rules.modes.of(id) == Mode::Plain
@@ -120,8 +127,17 @@ impl Merge {
 
     /// The table that takes the rows under a storage id of the delta.
     fn table_today(&mut self, id: u32, writes: Writes) -> Result<Option<Arc<Table>>> {
-        if let Some(table) = self.schema.table(id) {
-            return Ok(Some(Arc::clone(table)));
+        if let Some(table) = self.schema.table(id).cloned() {
+            let mut fired = table.triggers.iter().filter(|trigger| writes.fire(trigger));
+            let side = self.chosen_side(&table);
+            match fired.find(|trigger| self.has_new_body(&table, trigger)) {
+                Some(_) if side == Some(Side::Trunk) => return Ok(None),
+                Some(trigger) if side.is_none() => {
+                    self.add_conflict(&table, Subject::NO_ROW, &trigger_reason(trigger))?;
+                    return Ok(None);
+                }
+                _ => return Ok(Some(table)),
+            }
         }
         // A table that the base lacks is temporary, or the branch has dropped it again.
         let then = self.base.then.table_by_id(id);
@@ -131,7 +147,7 @@ impl Merge {
             return Ok(None);
         };
         let side = self.chosen_side(&then).filter(|_| writes.writer.is_some());
-        let reason = match self.trunk.table_by_oid(then.meta.oid) {
+        let reason = match self.today.table_by_oid(then.meta.oid) {
             None => "the trunk has dropped the table".to_owned(),
             Some(table) if table.id != id => {
                 "the trunk has truncated or rewritten the table".to_owned()
@@ -143,12 +159,7 @@ impl Merge {
                 "the trunk has renamed a label of an enum in the table".to_owned()
             }
             Some(table) => match self.new_trigger(table, &then, writes) {
-                Some(trigger) if side != Some(Side::Branch) => {
-                    format!(
-                        "the trunk has added or changed the trigger {}",
-                        trigger.name
-                    )
-                }
+                Some(trigger) if side != Some(Side::Branch) => trigger_reason(trigger),
                 _ => return Ok(Some(Arc::clone(table))),
             },
         };
@@ -165,11 +176,6 @@ impl Merge {
         then: &Table,
         writes: Writes,
     ) -> Option<&'t Trigger> {
-        // An upgrade replaces the functions of the services.
-        let body = |catalog: &Catalog, trigger: &Trigger| {
-            let function = catalog.object(trigger.function)?.as_function()?;
-            self.is_of_user(table.id).then(|| function.body.clone())
-        };
         let has_run = |new: &Trigger| {
             let is_same = |old: &Trigger| {
                 let mut old = old.clone();
@@ -185,10 +191,18 @@ impl Merge {
                 }
                 old == *new
             };
-            then.triggers.iter().any(is_same)
-                && body(&self.base.then, new) == body(&self.trunk, new)
+            then.triggers.iter().any(is_same) && !self.has_new_body(table, new)
         };
         (table.triggers.iter()).find(|trigger| writes.fire(trigger) && !has_run(trigger))
+    }
+
+    /// True if the trunk has replaced the trigger's function. An upgrade replaces those of the services.
+    fn has_new_body(&self, table: &Table, trigger: &Trigger) -> bool {
+        let [old, new] = [&self.base.then, &self.trunk].map(|catalog| {
+            let function = catalog.object(trigger.function)?.as_function()?;
+            Some(&function.body)
+        });
+        self.is_of_user(table.id) && old != new
     }
 
     /// A stored value of an enum has its label.
