@@ -108,6 +108,8 @@ $$;
 -- that it has changed is an input only if it has read it.
 CREATE OR REPLACE FUNCTION sched.file_inputs(in_mount jsonb, in_homes int8[], in_inodes int8[], in_entries jsonb)
 RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    mount_user text := in_mount ->> 'user';  -- Finding it takes a pass over all paths.
 BEGIN
     RETURN (
         WITH changed AS (
@@ -116,7 +118,7 @@ BEGIN
             FROM (SELECT x.old_row, coalesce(x.old_row, x.new_row) AS r
                   FROM dbos_branch.rows_of(current_setting('dbos.branch'), 'public.directory') x) d
         ), used AS (
-            SELECT in_mount ->> 'user' AS owner, p.key AS path, p.value AS how
+            SELECT mount_user AS owner, p.key AS path, p.value AS how
             FROM jsonb_each_text(in_mount -> 'paths') p
             UNION ALL
             SELECT e ->> 1, coalesce(fs.child_path(e ->> 2, e ->> 3), e ->> 2),

@@ -109,6 +109,33 @@ impl Merge {
         Ok(())
     }
 
+    /// The key of a row in the delta.
+    fn delta_key(&self, target: &Target, key: &[u8]) -> Option<Bytes> {
+        let mode = self.base.rules.modes.of(target.rules.table.id);
+        Some(mode.lane(self.record.branch)?.key(key).into())
+    }
+
+    /// Fetches the large rows of the delta together. The store may then evict the earlier ones.
+    fn announce_large(
+        &self,
+        target: &Target,
+        run: &[&Vec<Value>],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        let large = run.iter().filter_map(|row| match &row[..] {
+            [_, Value::Bytea(key), _, new] if large_bytes(new) > 0 => {
+                let slot = keys::slot_of_key(&target.rules.table, key);
+                Some((self.delta_key(target, key)?, slot))
+            }
+            _ => None,
+        });
+        let large = Vec::from_iter(large);
+        if large.is_empty() || !self.takes_locks() {
+            return Ok(());
+        }
+        ctx.store.announce(Purpose::Write, &large, &[])
+    }
+
     fn load(
         &mut self,
         target: &Target,
@@ -132,8 +159,7 @@ impl Merge {
             rows[0] = Some(stored.ok_or_else(damaged)?);
         }
         if large_bytes(new) > 0 {
-            let lane = self.base.rules.modes.of(target.rules.table.id).lane(branch);
-            let place = Bytes::from(lane.ok_or_else(damaged)?.key(key));
+            let place = self.delta_key(target, key).ok_or_else(damaged)?;
             let stored = self.source.store(ctx).get(&place, slot())?.and_then(row_of);
             let stored = rows[1].insert(stored.ok_or_else(damaged)?);
             let links = self.takes_locks()
@@ -168,14 +194,17 @@ impl Merge {
                 let target = number.and_then(|number| self.targets.all.get(number));
                 let target =
                     Rc::clone(target.ok_or_else(|| Error::internal("a merged row has no table"))?);
-                let mut changes = Vec::new();
+                let mut run = Vec::new();
                 let mut bytes = 0;
                 while bytes < LOADED_BYTES_MAX
                     && let Some(row) = rows.next_if(|row| row[0] == first[0])
                 {
                     bytes += large_bytes(&row[2]) + large_bytes(&row[3]);
-                    changes.push(self.load(&target, row, ctx)?);
+                    run.push(row);
                 }
+                self.announce_large(&target, &run, ctx)?;
+                let changes = run.iter().map(|row| self.load(&target, row, ctx));
+                let changes = changes.collect::<Result<Vec<_>>>()?;
                 acting(&target.catalog, ctx, |ctx| {
                     visit(self, &target, &changes, ctx)
                 })?;
