@@ -30,7 +30,17 @@ T = TypeVar("T")
 
 CHECK_INTERVAL_S = 1.0
 EXIT_WAIT_S = 2.0
-RESERVED_KEYS = {"command", "script", "array", "gang", "tasks", "atomic", "branch", "review", "serializable"}
+RESERVED_KEYS = {
+    "command",
+    "script",
+    "array",
+    "gang",
+    "tasks",
+    "atomic",
+    "branch",
+    "review",
+    "serializable",
+}
 
 logger = logging.getLogger("dbos_cluster")
 
