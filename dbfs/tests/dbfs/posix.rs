@@ -61,10 +61,12 @@ async fn only_procedures_that_reach_other_keys_leave_the_fast_path() {
     volume(&engine).await;
     let slow = "SELECT string_agg(function_name, ' ' ORDER BY function_name) FROM dbos.functions \
                 WHERE arguments LIKE 'in_home%' AND partition_parameter IS NULL";
+    // note_lock uses no table, so it has no partition and keeps no caller from the fast path.
     assert_eq!(
         query(&engine.connect().await.unwrap(), slow).await,
         "claim_blocks dbfs_delete_parallel dbfs_give dbfs_read_parallel dbfs_set_block_size \
-         dbfs_truncate_parallel dbfs_write_parallel dbfs_written erase_blocks punch shrink write_buffered_parallel write_parallel"
+         dbfs_truncate_parallel dbfs_write_parallel dbfs_written erase_blocks note_lock punch shrink \
+         write_buffered_parallel write_parallel"
     );
 }
 
