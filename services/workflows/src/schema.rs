@@ -104,13 +104,14 @@ impl Schema {
     }
 
     /// The Python library keeps a workflow on its queue through cancel, resume and fork. The other
-    /// libraries move it to the internal queue. Only Python's migrations add `suspend_key`, and in
-    /// a shared schema the format of a workflow's values identifies the other libraries.
+    /// libraries move it to the internal queue. Only Python's and Go's migrations add
+    /// `suspend_key`. In such a schema, the format of a workflow's values identifies its library.
     fn python_rules(&self) -> &'static str {
-        match self.has("workflow_status.suspend_key") {
-            true => "(coalesce(s.serialization, '') NOT IN ('js_superjson', 'rust_serde'))",
-            false => "false",
+        if !self.has("workflow_status.suspend_key") {
+            return "false";
         }
+        "(coalesce(s.serialization, '') NOT IN \
+         ('js_superjson', 'rust_serde', 'DBOS_JSON', 'DBOS_GOB', 'java_jackson'))"
     }
 }
 
