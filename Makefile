@@ -92,7 +92,7 @@ LINK_BINARY = [ "$(CARGO_TARGET_DIR)" = "$(CURDIR)/target" ] || \
   { mkdir -p target/$1 && ln -sf "$(CARGO_TARGET_DIR)/$1/dbos" target/$1/dbos; }
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
 
-.PHONY: build quick-build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb any-rocksdb setup setup-history setup-check setup-test setup-nextest setup-long setup-applications clean
+.PHONY: build quick-build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb any-rocksdb setup setup-history setup-check setup-test setup-nextest setup-long setup-applications setup-transact clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -130,6 +130,9 @@ setup-long: setup
 setup-applications:
 	@scripts/build/setup.sh applications
 	@nice scripts/build/applications.sh "$(APPLICATIONS)"
+
+setup-transact:
+	@nice scripts/build/transact.sh "$(CLIENTS)/transact"
 
 rocksdb: setup
 	$(STEP) 'Building RocksDB'
@@ -246,14 +249,15 @@ long-kernel: long-build
 	$(LONG) --test node_cluster --test differential -- --ignored long_
 
 long-clients: long-build
-	$(LONG) --test clients -- --ignored long_ --skip long_transact_python_suite --skip applications::
+	$(LONG) --test clients -- --ignored long_ --skip long_transact_python_suite --skip languages:: --skip applications::
 
 # The applications compute more than they wait, so one runs per processor. Gitea needs micromamba.
 long-applications: setup-applications rocksdb
 	$(LONG) --test clients -- --ignored applications::long_$(ONLY) --test-threads $$(nproc) \
 	  $$([ -e "$(APPLICATIONS)/gitea/installed" ] || echo --skip long_gitea)
 
-long-transact: long-build
+long-transact: setup-transact long-build
+	$(LONG) --test clients --test commands -- --ignored languages::long_ --test-threads 1
 	$(LONG) --test clients -- --ignored long_transact_python_suite
 
 long-mount: long-build
@@ -262,7 +266,7 @@ long-mount: long-build
 long-services: override TEST_PROFILE = release
 long-services: long-build
 	$(LONG) --test commands --test scheduler --test dbfs --test ipc -- --ignored long_ \
-	  --skip live_upgrade::long_ --skip boot:: --skip slurm_commands::
+	  --skip live_upgrade::long_ --skip boot:: --skip slurm_commands:: --skip languages::
 	$(HISTORY_TEST) -- --ignored long_
 	$(PYTHON_TEST) -m long
 

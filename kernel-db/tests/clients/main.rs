@@ -4,6 +4,8 @@
 //! `checks/harness.py` says how to run a script by hand. `scripts/build/clients.sh` installs the clients
 //! into the target folder; `make test` and `make test-long` call it.
 
+mod languages;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -42,6 +44,7 @@ fn python(script: &str) -> Command {
         .arg(suite.join(script))
         .env("PATH", std::env::join_paths(path).expect("a valid PATH"))
         .env("NODE_PATH", installed().join("node/node_modules"))
+        .env("TRANSACT_PROGRAMS", installed().join("transact"))
         .env("PYTHONDONTWRITEBYTECODE", "1");
     command
 }
@@ -109,15 +112,20 @@ async fn transact_python() {
 #[tokio::test]
 #[ignore = "long: make test-long"]
 async fn long_transact_python_suite() {
+    compare_suite("run.py", "sources/dbos-3.9.0.tar.gz", "transact-suite").await;
+}
+
+/// Runs a script of `transact_suite/` on the installed `tests`, with its logs in the folder `logs`.
+async fn compare_suite(runner: &str, tests: &str, logs: &str) {
     let (mut oracles, mut nodes) = (Vec::new(), Vec::new());
     for _ in 0..SUITE_SHARDS {
         oracles.push(testkit::postgres(&[("timezone", "UTC")]));
         nodes.push(start_node().await);
     }
     // The runner inherits the terminal, so its progress is visible.
-    let status = python("transact_suite/run.py")
-        .arg(installed().join("sources/dbos-3.9.0.tar.gz"))
-        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("transact-suite"))
+    let status = python(&format!("transact_suite/{runner}"))
+        .arg(installed().join(tests))
+        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join(logs))
         .arg("--postgres")
         .args(oracles.iter().map(|oracle| oracle.port().to_string()))
         .arg("--kernel")

@@ -1,6 +1,9 @@
-"""Runs both examples on a temporary cluster, kills processes, and checks every step's effect.
+"""Runs examples on a temporary cluster, kills processes, and checks every step's effect.
 
-usage: python demo.py DBOS_BINARY
+usage: python demo.py DBOS_BINARY [go|java|typescript FOLDER]
+
+By default it runs both Python examples. With a language it runs that language's checkout example,
+which `scripts/build/transact.sh FOLDER` has built.
 """
 
 import json
@@ -17,8 +20,9 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 PATIENCE_S = 300
-# As in orders.py and exports.py.
+# As in the examples.
 ORDERS, EXPORTS, CONCURRENCY = 5, 18, 3
+LANGUAGES = ("go", "java", "typescript")
 
 EFFECTS = """SELECT order_id, count(*) FILTER (WHERE effect = 'reserved') AS reserved,
     count(*) FILTER (WHERE effect = 'charged') AS charged,
@@ -62,12 +66,11 @@ class Cluster:
     def rows(self, *args: str) -> list[dict[str, Any]]:
         return [json.loads(line) for line in self.run(*args, "--json").splitlines()]
 
-    def deploy(self, name: str, replicas: int) -> None:
+    def deploy(self, name: str, program: list[str], *options: str) -> None:
         # The shell leaves the process id where `kill` finds it.
         line = 'echo $$ > "$DBOS_INSTANCE.pid" && exec "$@"'
-        program = ["sh", "-c", line, "sh", sys.executable, str(HERE / f"{name}.py")]
-        options = ["--replicas", str(replicas), "--cwd", str(self.home)]
-        print(self.run("service", "create", name, *options, "--", *program), end="", flush=True)
+        create = ["service", "create", name, "--cwd", str(self.home), *options]
+        print(self.run(*create, "--", "sh", "-c", line, "sh", *program), end="", flush=True)
 
     def kill(self, instance: str) -> None:
         pid = int((self.home / f"{instance}.pid").read_text())
@@ -102,19 +105,25 @@ def kill_leader(cluster: Cluster) -> int:
     return node
 
 
-def orders(cluster: Cluster) -> None:
-    def has_effect(effect: str) -> bool:
-        query = f"SELECT 1 FROM order_effect WHERE effect = '{effect}'"
-        return cluster.count("orders", "sql", "-c", query) > 0
+def orders(cluster: Cluster, workflows: int, program: list[str], *options: str) -> None:
+    """Runs an application that handles all orders with that number of workflows."""
 
-    say(f"orders.py: {ORDERS} orders, each reserved, charged and shipped")
-    cluster.deploy("orders", replicas=1)
+    def has_effect(effect: str, times: int = 1) -> bool:
+        query = f"SELECT 1 FROM order_effect WHERE effect = '{effect}'"
+        return cluster.count("orders", "sql", "-c", query) >= times
+
+    say(f"{Path(program[-1]).name}: {ORDERS} orders, each reserved, charged and shipped")
+    cluster.deploy("orders", program, *options)
     cluster.wait("orders", "stock is reserved", lambda: has_effect("reserved"))
     cluster.kill("orders-0")
     cluster.show("workflow", "list")
     cluster.wait("orders", "a card is charged", lambda: has_effect("charged"))
+    if program[0] == "java":
+        # This library fails a transaction step that loses its connection. After two shipments, the
+        # next two payments wait for the bank, and no such step is running.
+        cluster.wait("orders", "two orders are shipped", lambda: has_effect("shipped", 2))
     node = kill_leader(cluster)
-    cluster.wait("orders", "all orders are shipped", lambda: cluster.succeeded("orders") == ORDERS)
+    cluster.wait("orders", "all are shipped", lambda: cluster.succeeded("orders") == workflows)
     cluster.show("workflow", "steps", "order-1")
     query = ("sql", "-d", "orders_dbos_sys", "-c", EFFECTS)
     cluster.show(*query)
@@ -124,9 +133,31 @@ def orders(cluster: Cluster) -> None:
     cluster.run("cluster", "restart", str(node))
 
 
+def checkout(cluster: Cluster, language: str, folder: Path) -> None:
+    options = []
+    if language == "go":
+        program = [str(folder / "checkout")]
+    elif language == "java":
+        program = ["java", "-cp", f"{folder}:{folder}/lib/*", "Checkout"]
+    else:
+        program = ["node", str(folder / "checkout.js")]
+        # This driver knows only one node. If that node dies, the scheduler restarts the instance.
+        check = (
+            f'{shlex.quote(str(cluster.binary))} sql --target "$DBOS_DATABASE_URL" -c "SELECT 1"'
+        )
+        options = ["--health-grace", "10s", "--health-cmd", check]
+    # Each order has a second workflow for its payment.
+    orders(cluster, 2 * ORDERS, program, *options)
+    for number in range(1, ORDERS + 1):
+        [order] = cluster.rows("workflow", "show", f"order-{number}")
+        [payment] = cluster.rows("workflow", "show", f"payment-{number}")
+        if not order["output"] or order["output"] != payment["output"]:
+            raise DemoError(f"order {number} did not get the receipt of its payment")
+
+
 def exports(cluster: Cluster) -> None:
     say(f"exports.py: {EXPORTS} exports on two replicas, at most {CONCURRENCY} at a time")
-    cluster.deploy("exports", replicas=2)
+    cluster.deploy("exports", [sys.executable, str(HERE / "exports.py")], "--replicas", "2")
     cluster.wait("exports", "an export is done", lambda: cluster.succeeded("exports") > 0)
     cluster.kill("exports-0")
     cluster.wait("exports", "all are done", lambda: cluster.succeeded("exports") == EXPORTS)
@@ -140,8 +171,11 @@ def exports(cluster: Cluster) -> None:
 
 
 def main() -> None:
-    if len(sys.argv) != 2 or not os.access(sys.argv[1], os.X_OK):
-        sys.exit("usage: python demo.py DBOS_BINARY")
+    has_language = len(sys.argv) == 4 and sys.argv[2] in LANGUAGES
+    if not (len(sys.argv) == 2 or has_language) or not os.access(sys.argv[1], os.X_OK):
+        sys.exit("usage: python demo.py DBOS_BINARY [go|java|typescript FOLDER]")
+    if has_language and not Path(sys.argv[3], sys.argv[2]).is_dir():
+        sys.exit(f"demo: first run scripts/build/transact.sh {sys.argv[3]} {sys.argv[2]}")
     # Like Ctrl-C, these signals unwind the stack, which removes the cluster.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
@@ -150,8 +184,11 @@ def main() -> None:
         try:
             say("Starting a temporary cluster of three nodes")
             cluster.run("up")
-            orders(cluster)
-            exports(cluster)
+            if has_language:
+                checkout(cluster, sys.argv[2], Path(sys.argv[3], sys.argv[2]).resolve())
+            else:
+                orders(cluster, ORDERS, [sys.executable, str(HERE / "orders.py")])
+                exports(cluster)
             say("Every workflow completed, and each step's effect is there once.")
         except DemoError as error:
             sys.exit(f"demo: {error}")

@@ -3,12 +3,14 @@
 The library is the oracle: it changes one of two equal workflows, the command changes the other, and
 all their rows must then be equal.
 
-usage: python check_commands.py DBOS_BINARY URL python|node [unittest arguments]
+usage: python check_commands.py DBOS_BINARY URL python|node|go|java [unittest arguments]
 
-URL names any database of a server that has no workflow tables.
+URL names any database of a server that has no workflow tables. For Go and Java, TRANSACT_PROGRAMS
+names the folder that scripts/build/transact.sh has filled.
 """
 
 import json
+import os
 import subprocess
 import sys
 import time
@@ -25,6 +27,13 @@ URL = f"{SERVER_URL.rsplit('/', 1)[0]}/{DATABASE}"
 SCHEMA = "My Flows"
 PATIENCE_S = 120
 FIRST_STEP = 1 if LANGUAGE == "python" else 0
+BUILT = Path(os.environ.get("TRANSACT_PROGRAMS", ""), LANGUAGE)
+PROGRAMS = {
+    "python": [sys.executable, HERE / "app.py"],
+    "node": ["node", HERE / "app.cjs"],
+    "go": [BUILT / "app"],
+    "java": ["java", "-cp", f"{BUILT}:{BUILT}/lib/*", "App"],
+}
 TABLES = {
     "workflow_status": "1",
     "workflow_input": "1",
@@ -34,6 +43,11 @@ TABLES = {
     "workflow_events_history": "function_id",
     "streams": '"offset"',
 }
+OUTPUT_TABLE = "workflow_output"
+if LANGUAGE == "java":
+    # This library keeps a workflow's values in its status row.
+    del TABLES["workflow_input"], TABLES["workflow_output"]
+    OUTPUT_TABLE = "workflow_status"
 
 
 def dbos(*args, url=URL):
@@ -71,9 +85,8 @@ class Commands(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.before_launch = dbos("list", url=SERVER_URL)
-        program = {"python": [sys.executable, HERE / "app.py"], "node": ["node", HERE / "app.cjs"]}
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-        cls.process = subprocess.Popen([*program[LANGUAGE], URL, SCHEMA], **pipes)
+        cls.process = subprocess.Popen([*PROGRAMS[LANGUAGE], URL, SCHEMA], **pipes)
         cls.addClassCleanup(cls.process.communicate)
         cls.addClassCleanup(cls.process.kill)
         cls.app("run", "done")
@@ -127,8 +140,8 @@ class Commands(unittest.TestCase):
         self.assertEqual(self.rows("cancel", "our-queued"), [{**expected, "changed": False}])
         self.app("resume", "their-queued", None)
         self.ok("resume", "our-queued")
-        if LANGUAGE == "node":
-            # This library resumes on the internal queue, which the application serves.
+        if LANGUAGE != "python":
+            # These libraries resume on the internal queue, which the application serves.
             self.wait(lambda: self.status("our-queued") == self.status("their-queued") == "SUCCESS")
         self.assert_twins("queued")
 
@@ -161,7 +174,7 @@ class Commands(unittest.TestCase):
         self.app("park", "original")
         self.app("fork", "original", "their-heir", FIRST_STEP, None)
         self.ok("fork", "original", "--new-id", "our-heir")
-        if LANGUAGE == "node":
+        if LANGUAGE != "python":
             self.wait(lambda: self.status("our-heir") == self.status("their-heir") == "SUCCESS")
         self.assert_twins("heir")
         copy = self.ok("fork", "done", "--step", str(FIRST_STEP + 1), "--timeout", "1h").strip()
@@ -206,9 +219,10 @@ class Commands(unittest.TestCase):
         for text in (self.ok("list", "--queue", "parked"), self.ok("show", odd)):
             self.assertIn(r"it's \x1B[31m{schema}", text)
         self.assertEqual(self.rows("list", "--workflow-name", "other"), [])
-        output = "<py_pickle, \\d+ bytes>" if LANGUAGE == "python" else "42"
+        opaque = {"python": r"<py_pickle, \d+ bytes>", "go": r"<DBOS_JSON, \d+ bytes>"}
+        output = opaque.get(LANGUAGE, "42")
         self.assertRegex(self.ok("show", "done"), f"\noutput +{output}\n")
-        [stored] = query("SELECT output FROM $.workflow_output WHERE workflow_uuid = 'done'")
+        [stored] = query(f"SELECT output FROM $.{OUTPUT_TABLE} WHERE workflow_uuid = 'done'")
         self.assertEqual(self.rows("show", "done")[0]["output"], stored["output"])
         steps = self.rows("steps", "done")
         self.assertEqual([row["step"] - FIRST_STEP for row in steps], list(range(6)))

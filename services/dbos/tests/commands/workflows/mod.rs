@@ -4,6 +4,7 @@
 
 mod deployment;
 mod failover;
+mod languages;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -68,6 +69,7 @@ fn check_commands(url: &str, language: &str) {
         Command::new(python())
             .arg(source("tests/check_commands.py"))
             .args([BINARY, url, language])
+            .env("TRANSACT_PROGRAMS", clients().join("transact"))
             .env("NODE_PATH", clients().join("node/node_modules")),
     );
 }
@@ -121,15 +123,21 @@ fn long_commands_match_the_typescript_library() {
     check_commands_on_the_kernel("node");
 }
 
-#[test]
-#[ignore = "long: make test-long"]
-fn long_the_examples_survive_the_demo() {
+/// Runs `examples/demo.py` with `arguments` after the binary's path.
+fn check_demo(arguments: &[&str]) {
     let home = Home::new();
     let output = succeed(
         Command::new(python())
             .arg(source("examples/demo.py"))
             .arg(BINARY)
+            .args(arguments)
             .envs(home.environment()),
     );
     assert!(output.contains("each step's effect is there once"));
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_the_examples_survive_the_demo() {
+    check_demo(&[]);
 }
