@@ -21,7 +21,6 @@ mod refusals;
 mod script;
 mod server;
 mod session;
-mod transact;
 mod utility;
 mod writes;
 
