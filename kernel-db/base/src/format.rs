@@ -31,6 +31,12 @@ pub enum Format {
     LinkedValues,
     /// The marks of a branch, its locks and truncations, and the reads that a mount has reported.
     BranchMarks,
+    /// A polymorphic type in the signature of a stored function.
+    PolymorphicFunctions,
+    /// `FunctionOptions::is_procedure` in the catalogue.
+    Procedures,
+    /// `Index::is_exclusion` in the catalogue.
+    ExclusionConstraints,
 }
 
 impl Format {
@@ -48,6 +54,9 @@ impl Format {
             Self::UnnestedKeys => 15,
             Self::LinkedValues => 15,
             Self::BranchMarks => 15,
+            Self::PolymorphicFunctions => 15,
+            Self::Procedures => 15,
+            Self::ExclusionConstraints => 15,
         }
     }
 

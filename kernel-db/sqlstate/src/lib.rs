@@ -80,6 +80,7 @@ pub const NOT_NULL_VIOLATION: &str = "23502";
 pub const FOREIGN_KEY_VIOLATION: &str = "23503";
 pub const UNIQUE_VIOLATION: &str = "23505";
 pub const CHECK_VIOLATION: &str = "23514";
+pub const EXCLUSION_VIOLATION: &str = "23P01";
 
 // Invalid transaction state
 pub const INVALID_TRANSACTION_STATE: &str = "25000";

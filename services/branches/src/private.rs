@@ -35,6 +35,7 @@ impl Refusal {
         [
             sqlstate::MERGE_CONFLICT,
             sqlstate::UNIQUE_VIOLATION,
+            sqlstate::EXCLUSION_VIOLATION,
             sqlstate::FOREIGN_KEY_VIOLATION,
             sqlstate::LOCK_NOT_AVAILABLE,
         ]

@@ -258,6 +258,14 @@ impl Change<'_> {
         format.is_writable(self.access.protocol)
     }
 
+    /// 0A000 while an upgrade keeps `what` from being stored.
+    pub(super) fn require_format(&self, format: Format, what: &str) -> Result<()> {
+        if self.may_write(format) {
+            return Ok(());
+        }
+        Err(Error::unsupported(format!("{what} during an upgrade")).hint("finish the upgrade"))
+    }
+
     pub(super) fn is_read_only(&self) -> bool {
         self.access.read_only
     }

@@ -1,4 +1,6 @@
-//! CREATE [OR REPLACE] FUNCTION and DROP FUNCTION.
+//! Creates, replaces and drops functions and procedures.
+
+use std::sync::Arc;
 
 use sqlparser::ast::{self, CreateFunctionBody, FunctionReturnType};
 
@@ -14,10 +16,12 @@ use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::{bind_default, stored};
 use kernel_sql_engine::catalog::{
     AclKind, ArgMode, BOOTSTRAP_ROLE, Catalog, ColumnDef, ColumnType, DO_BLOCK, FunctionArg,
-    FunctionDef, Language, Meta, PUBLIC, Returns,
+    FunctionDef, Language, Meta, PUBLIC, Returns, RoutineKind,
 };
 use kernel_sql_engine::functions::is_built_in;
+use kernel_sql_syntax::ddl::namespace::Kind;
 use kernel_sql_syntax::{ident, object_name, parser};
+use kernel_sql_types::types::Polymorphic;
 use kernel_sql_types::{DataType, settings};
 
 /// `text` is the statement's.
@@ -26,7 +30,42 @@ pub(super) fn create_function(
     create: &ast::CreateFunction,
     text: &str,
 ) -> Result<()> {
-    let mut def = function_def(change, create, text)?;
+    let def = function_def(change, create, create.return_type.as_ref(), text)?;
+    store(change, def, create, text)
+}
+
+pub(super) fn create_procedure(
+    change: &mut Change<'_>,
+    create: &ast::CreateFunction,
+) -> Result<()> {
+    change.require_format(Format::Procedures, "CREATE PROCEDURE")?;
+    let is_output = |arg: &ast::OperateFunctionArg| {
+        matches!(arg.mode, Some(ast::ArgMode::Out | ast::ArgMode::InOut))
+    };
+    let void = ast::DataType::Custom(vec![ast::Ident::new("void")].into(), Vec::new());
+    let void = FunctionReturnType::DataType(void);
+    let declared = (!create.args.iter().flatten().any(is_output)).then_some(&void);
+    if create.behavior.is_some() || create.called_on_null.is_some() || create.parallel.is_some() {
+        let message = "invalid attribute in procedure definition";
+        return Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
+    }
+    let text = change.text;
+    let mut def = function_def(change, create, declared, text)?;
+    def.options.is_procedure = true;
+    let mut after_default = def.args.iter().skip_while(|arg| arg.default.is_none());
+    if after_default.any(|arg| arg.mode == ArgMode::Out) {
+        let message = "procedure OUT parameters cannot appear after one with a default value";
+        return Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
+    }
+    store(change, def, create, text)
+}
+
+fn store(
+    change: &mut Change<'_>,
+    mut def: FunctionDef,
+    create: &ast::CreateFunction,
+    text: &str,
+) -> Result<()> {
     let types = def.arg_types();
     // As in PostgreSQL, whose own functions are found before those of schema public. So a script can bring a
     // function for servers that do not have it.
@@ -93,7 +132,7 @@ fn replace(
         ));
     }
     change.catalog.require_owner(existing.secured())?;
-    require_kind(existing, false)?;
+    require_kind(existing, def.kind())?;
     let declared = existing
         .returns
         .declared
@@ -128,6 +167,7 @@ fn replace(
 fn function_def(
     change: &mut Change<'_>,
     create: &ast::CreateFunction,
+    declared: Option<&FunctionReturnType>,
     text: &str,
 ) -> Result<FunctionDef> {
     if create.temporary || create.if_not_exists {
@@ -143,7 +183,7 @@ fn function_def(
     for arg in create.args.iter().flatten() {
         args.push(argument(change, arg)?);
     }
-    let mut returns = returns(&change.catalog, create.return_type.as_ref(), &mut args)?;
+    let mut returns = returns(&change.catalog, declared, &mut args)?;
     if let [only] = Vec::from_iter(args.iter().filter(|arg| arg.mode != ArgMode::In))[..] {
         returns.declared = only.domain;
     }
@@ -160,7 +200,16 @@ fn function_def(
     def.options = function_options(create, def.returns.set)?;
     def.options.variadic = is_variadic(create, &def)?;
     def.options.is_trigger = is_trigger(create, &def)?;
+    def.check_polymorphic_result()?;
+    if def.is_polymorphic() {
+        change.require_format(Format::PolymorphicFunctions, "a polymorphic function")?;
+    }
     if let Some(CreateFunctionBody::Return(_)) = create.function_body {
+        if def.is_polymorphic() {
+            let message =
+                "SQL function with unquoted function body cannot have polymorphic arguments";
+            return Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
+        }
         def.body = fixed(change, def.body.clone(), Place::Body(&def))?;
         def.options.has_fixed_body = change.may_write(Format::FixedFunctionBody);
     }
@@ -196,8 +245,12 @@ fn function_def(
 
 /// Compiles the new function. As in PostgreSQL, a plpgsql body may name what does not exist yet.
 fn check_body(change: &Change<'_>, def: &FunctionDef, text: &str) -> Result<()> {
-    if def.options.is_trigger {
-        let checked = kernel_sql_engine::plpgsql::check_syntax(&def.body);
+    // Only a call gives these functions their types.
+    if def.options.is_trigger || def.is_polymorphic() {
+        let checked = match def.language {
+            Language::Plpgsql => kernel_sql_engine::plpgsql::check_syntax(&def.body),
+            Language::Sql => parser::parse_many(&def.body).map(drop),
+        };
         return checked.map_err(|e| parser::position_in(text, &def.body, e));
     }
     if def.check_alone(&change.catalog).is_ok() {
@@ -233,7 +286,10 @@ fn argument(change: &Change<'_>, arg: &ast::OperateFunctionArg) -> Result<Functi
     };
     let ColumnDef {
         data_type, domain, ..
-    } = change.catalog.column_of_type("", &arg.data_type)?;
+    } = change.catalog.signature_column(&arg.data_type)?;
+    if data_type.is_polymorphic() && arg.default_expr.is_some() {
+        return Err(Error::unsupported("a default of a polymorphic argument"));
+    }
     let no_table = kernel_sql_engine::catalog::Table::default();
     let fix =
         |expr: &ast::Expr| fixed(change, expr.to_string(), Place::Value(&no_table, data_type));
@@ -277,7 +333,7 @@ fn returns(
         for column in columns {
             let ColumnDef {
                 data_type, domain, ..
-            } = catalog.column_of_type("", &column.data_type)?;
+            } = catalog.signature_column(&column.data_type)?;
             let name = ident(&column.name);
             args.push(FunctionArg {
                 name: name.clone(),
@@ -324,7 +380,7 @@ fn named_result(catalog: &Catalog, sql: &ast::DataType, set: bool) -> Result<Ret
     } else if names_trigger(sql) && !set {
         return of(DataType::Void, None, Vec::new());
     }
-    let own = catalog.column_of_type("", sql)?;
+    let own = catalog.signature_column(sql)?;
     if own.declared_type().is_composite() {
         return of(
             DataType::Record,
@@ -335,16 +391,27 @@ fn named_result(catalog: &Catalog, sql: &ast::DataType, set: bool) -> Result<Ret
     of(own.data_type, own.domain, Vec::new())
 }
 
-/// 42809 if an aggregate is used as a function, or the reverse.
-pub(crate) fn require_kind(def: &FunctionDef, is_aggregate: bool) -> Result<()> {
-    if def.options.aggregate.is_some() == is_aggregate {
-        return Ok(());
+/// 42809 if the routine is of another kind.
+pub(crate) fn require_kind(def: &FunctionDef, kind: RoutineKind) -> Result<()> {
+    let what = match (def.kind(), kind) {
+        (actual, wanted) if actual == wanted => return Ok(()),
+        (_, RoutineKind::Aggregate) => "not an aggregate function",
+        (_, RoutineKind::Procedure) => "not a procedure",
+        (RoutineKind::Aggregate, _) => "an aggregate function",
+        _ => "a procedure",
+    };
+    let message = format!("\"{}\" is {what}", def.name);
+    Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
+}
+
+/// True if a statement may name the routine with this keyword. FUNCTION also names an aggregate.
+pub(crate) fn is_named_by(def: &FunctionDef, keyword: Kind) -> bool {
+    match keyword {
+        Kind::Function => def.kind() != RoutineKind::Procedure,
+        Kind::Procedure => def.kind() == RoutineKind::Procedure,
+        Kind::Aggregate => def.kind() == RoutineKind::Aggregate,
+        _ => true,
     }
-    let not = if is_aggregate { "not " } else { "" };
-    Err(Error::new(
-        sqlstate::WRONG_OBJECT_TYPE,
-        format!("\"{}\" is {not}an aggregate function", def.name),
-    ))
 }
 
 pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -> Result<()> {
@@ -354,28 +421,38 @@ pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -
             let inputs = args.iter().filter(|a| a.mode != Some(ast::ArgMode::Out));
             inputs.map(|a| a.data_type.clone()).collect::<Vec<_>>()
         });
-        let def = match find_overload(&change.catalog, schema.as_deref(), &name, inputs.as_deref())
-        {
-            Err(error)
-                if drop.if_exists
-                    && matches!(
-                        error.sqlstate(),
-                        sqlstate::UNDEFINED_FUNCTION | sqlstate::UNDEFINED_OBJECT
-                    ) =>
-            {
-                change.skip_missing(&error);
-                continue;
-            }
-            found => found?,
-        };
-        let shown: Vec<&str> = def.arg_types().iter().map(|t| t.name()).collect();
-        let what = format!("function {name}({})", shown.join(", "));
+        let found = find_overload(&change.catalog, schema.as_deref(), &name, inputs.as_deref());
+        let found = found.and_then(|def| require_kind(&def, RoutineKind::Function).map(|()| def));
         let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
-        require_kind(&def, false)?;
-        change.catalog.require_droppable(def.secured())?;
-        release(change, def.id, &what, cascade)?;
-        change.catalog.remove(def.id);
+        drop_routine(change, found, drop.if_exists, cascade)?;
     }
+    Ok(())
+}
+
+/// Drops what a lookup has `found`.
+pub(crate) fn drop_routine(
+    change: &mut Change<'_>,
+    found: Result<Arc<FunctionDef>>,
+    if_exists: bool,
+    cascade: bool,
+) -> Result<()> {
+    let missing = [
+        sqlstate::UNDEFINED_FUNCTION,
+        sqlstate::UNDEFINED_OBJECT,
+        sqlstate::INVALID_SCHEMA_NAME,
+    ];
+    let def = match found {
+        Err(error) if if_exists && missing.contains(&error.sqlstate()) => {
+            change.skip_missing(&error);
+            return Ok(());
+        }
+        found => found?,
+    };
+    let shown: Vec<&str> = def.arg_types().iter().map(|t| t.name()).collect();
+    let what = format!("function {}({})", def.name, shown.join(", "));
+    change.catalog.require_droppable(def.secured())?;
+    release(change, def.id, &what, cascade)?;
+    change.catalog.remove(def.id);
     Ok(())
 }
 
@@ -407,10 +484,11 @@ fn is_variadic(create: &ast::CreateFunction, def: &FunctionDef) -> Result<bool> 
     let modes = create.args.iter().flatten().map(|arg| arg.mode.as_ref());
     let inputs = modes.filter(|mode| *mode != Some(&ast::ArgMode::Out));
     let from_variadic = inputs.skip_while(|mode| *mode != Some(&ast::ArgMode::Variadic));
-    let is_array = def
-        .inputs()
-        .last()
-        .is_some_and(|arg| arg.data_type.element().is_some());
+    let is_array = def.inputs().last().is_some_and(|arg| {
+        use Polymorphic::{Array, CompatibleArray};
+        arg.data_type.element().is_some()
+            || matches!(arg.data_type, DataType::Any(Array | CompatibleArray))
+    });
     match from_variadic.count() {
         0 => Ok(false),
         1 if is_array => Ok(true),

@@ -53,6 +53,10 @@ impl DdlStatement for Syntax {
             Ddl::Table(statement) => statement.apply(change),
             Ddl::Namespace(statement) => statement.apply(change),
             Ddl::Extension(statement) => statement.apply(change),
+            Ddl::Procedure(create) => {
+                crate::function::create_procedure(change, create)?;
+                Ok("CREATE PROCEDURE".to_string())
+            }
             Ddl::Enum(statement) => statement.apply(change),
             Ddl::Type(statement) => statement.apply(change),
             Ddl::Role(statement) => statement.apply(change),

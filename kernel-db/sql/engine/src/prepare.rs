@@ -39,7 +39,7 @@ pub enum Kind {
     Update,
     Delete,
     Explain,
-    /// A block of plpgsql without a name.
+    /// A block of plpgsql without a name, NOTIFY or CALL.
     Do,
     /// Changes the catalogue: with its text.
     Ddl(String),

@@ -53,6 +53,7 @@ pub use missing::{is_missing_built_in, unknown_function};
 pub use operators::{resolve_operator, resolve_unary, wider};
 pub use ordered_set::{OrderedSet, is_ordered_set};
 pub use overload::Accumulator;
+pub use polymorphic::Binding;
 pub use registry::register;
 pub use resolve::{
     choose_own, does_not_exist, is_built_in, is_collecting, is_function, resolve_collecting,

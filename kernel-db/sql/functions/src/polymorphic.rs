@@ -6,7 +6,8 @@ use kernel_sql_types::cast::{CastContext, can_cast, common_type};
 use kernel_sql_types::types::Polymorphic;
 
 /// What the polymorphic types of one signature stand for in one call.
-pub(super) struct Binding {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Binding {
     /// Of `anyelement` and its kin. None if only literals of unknown type were given for them.
     element: Option<DataType>,
     compatible: DataType,

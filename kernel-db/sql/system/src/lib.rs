@@ -27,6 +27,7 @@ impl SystemExtension for SystemCatalog {
     fn functions(&self) -> Vec<&'static [Overload]> {
         vec![
             introspect::functions::FUNCTIONS,
+            introspect::index_properties::FUNCTIONS,
             introspect::privileges::FUNCTIONS,
             introspect::quotas::FUNCTIONS,
             introspect::updatable::FUNCTIONS,

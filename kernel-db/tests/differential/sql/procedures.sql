@@ -344,7 +344,6 @@ CREATE FUNCTION cheap(n int4) RETURNS int4 COST 10 LANGUAGE plpgsql AS $$ BEGIN 
 SELECT cheap(2), cheap(4);
 CREATE OR REPLACE FUNCTION cheap(n int4) RETURNS int4 LANGUAGE sql IMMUTABLE COST 0.5 AS $$ SELECT n + 1 $$;
 SELECT cheap(1);
--- differs: not built: procedures
 CREATE PROCEDURE proc() LANGUAGE sql AS $$ SELECT 1 $$;
 CREATE FUNCTION drops() RETURNS void LANGUAGE plpgsql AS $$ BEGIN DROP TABLE acc; END $$;
 CREATE FUNCTION no_place() RETURNS int4 LANGUAGE plpgsql AS $$ BEGIN SELECT 1; RETURN 2; END $$;

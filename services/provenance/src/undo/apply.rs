@@ -278,7 +278,11 @@ impl Undo {
             client.batch_execute("RELEASE step").await?;
             return Ok(None);
         };
-        let orders = [SqlState::UNIQUE_VIOLATION, SqlState::FOREIGN_KEY_VIOLATION];
+        let orders = [
+            SqlState::UNIQUE_VIOLATION,
+            SqlState::EXCLUSION_VIOLATION,
+            SqlState::FOREIGN_KEY_VIOLATION,
+        ];
         let Some(cause) = error
             .as_db_error()
             .filter(|cause| orders.contains(cause.code()))

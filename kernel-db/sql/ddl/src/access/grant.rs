@@ -18,7 +18,7 @@ pub(super) fn acl_kind(kind: Kind) -> AclKind {
         Kind::Database => AclKind::Database,
         Kind::Schema => AclKind::Schema,
         Kind::Sequence => AclKind::Sequence,
-        Kind::Function | Kind::Aggregate => AclKind::Function,
+        Kind::Function | Kind::Procedure | Kind::Routine | Kind::Aggregate => AclKind::Function,
         Kind::Type | Kind::Domain => AclKind::Type,
         Kind::Table
         | Kind::View
@@ -119,6 +119,10 @@ fn granted_objects(change: &mut Change<'_>, statement: &GrantStatement) -> Resul
                 }
                 let schema = change.catalog.schema(name).into_iter();
                 let children = schema.flat_map(|own| change.catalog.children(own.meta.oid));
+                let children = children.filter(|child| {
+                    let def = child.as_function();
+                    def.is_none_or(|def| crate::function::is_named_by(def, statement.kind))
+                });
                 let children = children.filter_map(Object::secured);
                 let wanted = children.filter(|child| child.kind == acl_kind(statement.kind));
                 oids.extend(wanted.map(|child| child.meta.oid));

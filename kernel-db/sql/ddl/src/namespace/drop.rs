@@ -1,4 +1,4 @@
-//! DROP SCHEMA and `DROP [MATERIALIZED] VIEW`, and the views that go with a dropped object.
+//! DROP SCHEMA, DROP PROCEDURE and `DROP [MATERIALIZED] VIEW`, and the views that go with a dropped object.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use kernel_sql_engine::bind::view::{ColumnUse, check, column_use, readers_throug
 use kernel_sql_engine::catalog::{Catalog, Object, Table, View};
 use kernel_sql_engine::exec::Notice;
 use kernel_sql_syntax::ddl::namespace::Target;
+use kernel_sql_types::errors::no_function;
 
 /// Objects that one message lists, as in PostgreSQL.
 const LISTED_MAX: usize = 100;
@@ -25,6 +26,15 @@ pub(super) fn drop_targets(
     if_exists: bool,
     cascade: bool,
 ) -> Result<()> {
+    if targets.iter().all(|target| target.kind.is_routine()) {
+        let mut targets = targets.iter();
+        return targets.try_for_each(|target| {
+            let found = find_target(change, target).and_then(|found| {
+                (found.as_function().cloned()).ok_or_else(|| no_function(target.name()))
+            });
+            crate::function::drop_routine(change, found, if_exists, cascade)
+        });
+    }
     let mut roots = Vec::new();
     for target in targets {
         match find_target(change, target) {

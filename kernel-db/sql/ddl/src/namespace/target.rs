@@ -63,10 +63,10 @@ pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Ob
             found.map(Object::Schema).ok_or_else(|| no_schema(name))
         }
         Kind::Type | Kind::Domain => find_type(&change.catalog, target.kind, schema, name),
-        Kind::Function | Kind::Aggregate => {
+        kind if kind.is_routine() => {
             let def = find_overload(&change.catalog, schema, name, target.args.as_deref())?;
-            if target.kind == Kind::Aggregate {
-                crate::function::require_kind(&def, true)?;
+            if !crate::function::is_named_by(&def, kind) {
+                return Err(wrong_kind(name, kind));
             }
             Ok(Object::Function(def))
         }
@@ -92,9 +92,15 @@ pub(crate) fn find_overload(
 ) -> Result<Arc<FunctionDef>> {
     let mut overloads = catalog.functions_in(schema, name);
     if let Some(args) = args {
-        let types = args.iter().map(|sql| Ok(catalog.data_type(sql)?.0));
+        let types = args
+            .iter()
+            .map(|sql| Ok(catalog.signature_column(sql)?.data_type));
         let types = types.collect::<Result<Vec<DataType>>>()?;
-        overloads.retain(|def| def.arg_types() == types);
+        // The signature of a procedure may also list its OUT arguments.
+        let lists_all = |def: &FunctionDef| {
+            def.options.is_procedure && def.args.iter().map(|arg| &arg.data_type).eq(&types)
+        };
+        overloads.retain(|def| def.arg_types() == types || lists_all(def));
     }
     match overloads.as_slice() {
         [only] => Ok(Arc::clone(only)),
@@ -167,6 +173,9 @@ pub(super) fn wrong_kind(name: &str, kind: Kind) -> Error {
         Kind::Domain => "a domain",
         Kind::MaterializedView => "a materialized view",
         Kind::Sequence => "a sequence",
+        Kind::Function => "a function",
+        Kind::Procedure => "a procedure",
+        Kind::Aggregate => "an aggregate function",
         _ => "a table",
     };
     Error::new(

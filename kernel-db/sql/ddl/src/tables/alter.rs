@@ -49,7 +49,7 @@ enum Pass {
 
 fn pass_of_constraint(constraint: &ConstraintSpec) -> Pass {
     match constraint.kind {
-        ConstraintKind::Key(_) => Pass::AddKey,
+        ConstraintKind::Key(_) | ConstraintKind::Exclusion(_) => Pass::AddKey,
         ConstraintKind::Check(_) | ConstraintKind::ForeignKey(_) => Pass::AddOther,
     }
 }

@@ -6,7 +6,7 @@ use super::columns::add_row_id;
 use super::foreign_keys::{
     add_foreign_key, keys_referring_to, remove_foreign_key, validate_foreign_key,
 };
-use super::index::{add_index, check_key_count, check_ordered, index_name};
+use super::index::{add_index, check_key_count, check_ordered, declared_index, index_name};
 use super::naming::{
     Constraint, check_constraint_name, check_relation_name, constraint_name, relation_name,
 };
@@ -17,10 +17,15 @@ use crate::Change;
 use crate::dependents::{Dependent, remove_dependents};
 use crate::namespace::drop_views_grouping_by_key;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_sql_engine::bind;
 use kernel_sql_engine::bind::constants::Place;
-use kernel_sql_engine::catalog::{Catalog, CheckDef, Index, IndexColumn, IndexState, Table};
-use kernel_sql_syntax::ddl::tables::{ConstraintKind, ConstraintSpec, KeySpec, Name, Removal};
+use kernel_sql_engine::catalog::{
+    Catalog, CheckDef, Index, IndexColumn, IndexMethod, IndexState, Table,
+};
+use kernel_sql_syntax::ddl::tables::{
+    ConstraintKind, ConstraintSpec, CreateIndex, KeySpec, Name, Removal,
+};
 
 /// The positions of the columns of a key.
 fn key_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
@@ -70,6 +75,7 @@ pub(super) fn add_constraint(
     match &spec.kind {
         ConstraintKind::Check(expr) => add_check(change, target, name, expr, not_valid),
         ConstraintKind::Key(key) => add_key(change, target, name, key),
+        ConstraintKind::Exclusion(create) => add_exclusion(change, target, name, create),
         ConstraintKind::ForeignKey(key) => add_foreign_key(change, target, spec, key, not_valid),
     }
 }
@@ -130,6 +136,31 @@ pub(super) fn add_key(
     if key.primary {
         return add_primary_key(change, target, name, columns, index.include);
     }
+    index.name = match name {
+        Some(name) => checked_key_name(&change.catalog, &table, name)?,
+        None => index_name(&change.catalog, &table, &index)?,
+    };
+    add_index(change, target, index, false)
+}
+
+fn add_exclusion(
+    change: &mut Change<'_>,
+    target: Target,
+    name: Option<&str>,
+    create: &CreateIndex,
+) -> Result<()> {
+    change.require_format(Format::ExclusionConstraints, "an exclusion constraint")?;
+    if create.method == IndexMethod::Gin {
+        let message = "access method \"gin\" does not support exclusion constraints";
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    let table = change.definition(target.oid)?;
+    let mut index = Index {
+        unique: true,
+        is_constraint: true,
+        is_exclusion: true,
+        ..declared_index(change, &table, create)?
+    };
     index.name = match name {
         Some(name) => checked_key_name(&change.catalog, &table, name)?,
         None => index_name(&change.catalog, &table, &index)?,

@@ -97,6 +97,9 @@ fn create_from_elements(
     for (name, key) in distinct_keys(&constraints) {
         add_key(change, target, name, key)?;
     }
+    for exclusion in of_kind(|kind| matches!(kind, ConstraintKind::Exclusion(_))) {
+        add_constraint(change, target, exclusion)?;
+    }
     for (model, first, including) in models {
         copy_definitions(change, target, &model, first, including)?;
     }

@@ -59,7 +59,10 @@ fn referenced_key(parent: &Table, names: &[String]) -> Result<(Vec<usize>, u16)>
         |key: &[usize]| key.len() == columns.len() && columns.iter().all(|c| key.contains(c));
     let fits = |index: &&Index| {
         let key: Vec<usize> = index.columns.iter().map(|key| key.column).collect();
-        index.unique && index.is_plain() && index.state == IndexState::Ready && matches(&key)
+        index.is_declared_unique()
+            && index.is_plain()
+            && index.state == IndexState::Ready
+            && matches(&key)
     };
     let primary = matches(&parent.primary_key).then_some(0);
     match primary.or_else(|| parent.indexes.iter().find(fits).map(|index| index.id)) {

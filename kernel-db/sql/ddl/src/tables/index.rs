@@ -105,33 +105,7 @@ fn indexed_column(table: &Table, name: &str) -> Result<usize> {
 pub(super) fn create_index(change: &mut Change<'_>, create: &CreateIndex) -> Result<()> {
     let table = owned_table(&change.catalog, &create.table)?;
     change.catalog.creation_schema(Some(&table.schema))?;
-    check_method(create)?;
-    check_key_count(create.keys.len() + create.include.len())?;
-    let keys = create
-        .keys
-        .iter()
-        .map(|key| index_key(change, &table, key, create.method));
-    let include = create
-        .include
-        .iter()
-        .map(|name| indexed_column(&table, name));
-    let mut index = Index {
-        columns: keys.collect::<Result<_>>()?,
-        include: include.collect::<Result<_>>()?,
-        unique: create.unique,
-        nulls_not_distinct: create.nulls_not_distinct,
-        method: create.method,
-        ..Index::default()
-    };
-    set_options(&mut index.options, &create.options, Some(create.method))?;
-    if let Some(predicate) = &create.predicate {
-        let text = stored_text(change, predicate, Place::Row(&table))?;
-        require_boolean(
-            &immutable(change, &table, &text, None, "index predicate")?,
-            "WHERE",
-        )?;
-        index.predicate = Some(text);
-    }
+    let mut index = declared_index(change, &table, create)?;
     index.name = match &create.name {
         Some(name) => name.clone(),
         None => index_name(&change.catalog, &table, &index)?,
@@ -142,6 +116,42 @@ pub(super) fn create_index(change: &mut Change<'_>, create: &CreateIndex) -> Res
     let target = Target::existing(table.meta.oid);
     add_index(change, target, index, change.is_alone())?;
     complete(change, target)
+}
+
+/// The index without its name.
+pub(super) fn declared_index(
+    change: &mut Change<'_>,
+    table: &Table,
+    create: &CreateIndex,
+) -> Result<Index> {
+    check_method(create)?;
+    check_key_count(create.keys.len() + create.include.len())?;
+    let keys = create
+        .keys
+        .iter()
+        .map(|key| index_key(change, table, key, create.method));
+    let include = create
+        .include
+        .iter()
+        .map(|name| indexed_column(table, name));
+    let mut index = Index {
+        columns: keys.collect::<Result<_>>()?,
+        include: include.collect::<Result<_>>()?,
+        unique: create.unique,
+        nulls_not_distinct: create.nulls_not_distinct,
+        method: create.method,
+        ..Index::default()
+    };
+    set_options(&mut index.options, &create.options, Some(create.method))?;
+    if let Some(predicate) = &create.predicate {
+        let text = stored_text(change, predicate, Place::Row(table))?;
+        require_boolean(
+            &immutable(change, table, &text, None, "index predicate")?,
+            "WHERE",
+        )?;
+        index.predicate = Some(text);
+    }
+    Ok(index)
 }
 
 fn index_key(
@@ -195,7 +205,11 @@ pub(super) fn index_name(catalog: &Catalog, table: &Table, index: &Index) -> Res
         let free = candidates.find(|name| !names.contains(name));
         names.extend(free);
     }
-    let label = if index.is_constraint { "key" } else { "idx" };
+    let label = match (index.is_exclusion, index.is_constraint) {
+        (true, _) => "excl",
+        (_, true) => "key",
+        _ => "idx",
+    };
     Ok(relation_name(catalog, table, &names, label))
 }
 

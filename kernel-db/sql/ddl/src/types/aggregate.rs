@@ -3,7 +3,7 @@
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
     AclKind, ArgMode, Catalog, FunctionArg, FunctionDef, Language, Meta, Privileges, Returns,
-    Support, UserAggregate,
+    RoutineKind, Support, UserAggregate,
 };
 use kernel_sql_engine::functions::{Volatility, is_function, resolve_function, unknown_function};
 use kernel_sql_syntax::ddl::types::Aggregate;
@@ -71,7 +71,7 @@ pub(super) fn create(change: &mut Change<'_>, create: &Aggregate) -> Result<()> 
             ));
         }
         change.catalog.require_owner(old.secured())?;
-        crate::function::require_kind(old, true)?;
+        crate::function::require_kind(old, RoutineKind::Aggregate)?;
         if old.returns != def.returns {
             return Err(invalid("cannot change return type of existing function"));
         }
@@ -163,10 +163,9 @@ fn support(
 ) -> Result<(Support, DataType, bool)> {
     let (schema, name) = object_name(name)?;
     let named = catalog.functions_in(schema.as_deref(), &name);
-    if let Some(def) = named
-        .iter()
-        .find(|def| def.arg_types() == types && def.options.aggregate.is_none() && !def.returns.set)
-    {
+    if let Some(def) = named.iter().find(|def| {
+        def.arg_types() == types && def.kind() == RoutineKind::Function && !def.returns.set
+    }) {
         catalog.require(def.secured(), Privileges::EXECUTE)?;
         return Ok((
             Support::Stored(def.id),

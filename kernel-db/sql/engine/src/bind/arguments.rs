@@ -7,8 +7,8 @@ use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
 use super::call::Call;
 use super::{Binder, Typed};
-use crate::catalog::FunctionDef;
-use crate::functions::{choose_own, unknown_function};
+use crate::catalog::{Catalog, FunctionDef};
+use crate::functions::{Binding, choose_own, unknown_function};
 use crate::plan::Expr;
 use crate::{DataType, Value, array};
 use kernel_base::error::{Error, Result};
@@ -85,7 +85,11 @@ impl<'a> Call<'a> {
 
     /// The index of the parameter for each of `count` arguments. `parameters` are names, each with
     /// whether it has a default. None if the call does not fit.
-    fn positions(&self, count: usize, parameters: &[(&str, bool)]) -> Option<Vec<usize>> {
+    pub(super) fn positions(
+        &self,
+        count: usize,
+        parameters: &[(&str, bool)],
+    ) -> Option<Vec<usize>> {
         let positional = count.checked_sub(self.names.len())?;
         let mut positions: Vec<usize> = (0..positional).collect();
         for name in &self.names {
@@ -128,9 +132,19 @@ impl Chosen {
     fn types(&self) -> Vec<DataType> {
         let mut declared = self.def.arg_types();
         if let Some(last) = declared.last_mut().filter(|_| self.packs) {
-            *last = last.element().unwrap_or(*last);
+            *last = last.variadic_element();
         }
         self.positions.iter().map(|at| declared[*at]).collect()
+    }
+
+    /// Replaces a polymorphic function by its instance for arguments of these types.
+    pub fn instantiate(mut self, types: &[DataType], catalog: &Catalog) -> Result<Self> {
+        if self.def.is_polymorphic() {
+            let binding = Binding::of(&self.types(), types);
+            let binding = binding.ok_or_else(|| unknown_function(&self.def.name, types))?;
+            self.def = self.def.instance(binding, catalog)?;
+        }
+        Ok(self)
     }
 }
 

@@ -36,6 +36,8 @@ use kernel_sql_types::letters::Mode;
 /// The parts of a call that matter here.
 pub struct Call<'a> {
     pub name: String,
+    /// Of the name.
+    pub span: sqlparser::tokenizer::Span,
     /// The schema, if one is given, and the name without it.
     pub written: (Option<String>, String),
     pub args: Vec<&'a ast::Expr>,
@@ -49,7 +51,7 @@ pub struct Call<'a> {
     pub filter: Option<&'a ast::Expr>,
 }
 
-fn parts(call: &ast::Function) -> Result<Call<'_>> {
+pub(super) fn parts(call: &ast::Function) -> Result<Call<'_>> {
     let written = object_name(&call.name)?;
     let (schema, name) = written.clone();
     let name = match schema.as_deref() {
@@ -58,6 +60,7 @@ fn parts(call: &ast::Function) -> Result<Call<'_>> {
     };
     let mut parts = Call {
         name,
+        span: name_span(&call.name),
         written,
         args: Vec::new(),
         names: Vec::new(),
@@ -184,6 +187,7 @@ impl Binder<'_> {
             return self.apply(function, args);
         }
         if let Some(chosen) = self.overload(&call, &args)? {
+            self.check_procedure(&chosen.def, &call)?;
             let made = self.routine(&chosen, args)?;
             let made = if chosen.def.returns.set {
                 self.set_call(expression_call(&chosen.def.name, made.expr, made.data_type))?
@@ -509,7 +513,9 @@ impl Binder<'_> {
             None if !is_function(name) && !returns_rows(name) => {
                 Err(unknown_function(name, &types))
             }
-            chosen => Ok(chosen),
+            chosen => chosen
+                .map(|it| it.instantiate(&types, self.catalog))
+                .transpose(),
         }
     }
 

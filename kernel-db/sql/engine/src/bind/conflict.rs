@@ -35,6 +35,11 @@ impl Binder<'_> {
                     )
                     .hint("For example, ON CONFLICT (column_name)."));
                 }
+                if matches!(targets[..], [ConflictTarget::Index(at)] if table.indexes[at].is_exclusion)
+                {
+                    let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
+                    return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+                }
                 // An unqualified column means the existing row's.
                 let mut scope = Scope::of(Self::target_scope(table, alias.to_string(), 0));
                 let excluded = Self::target_scope(table, "excluded".to_string(), scope.width());
@@ -93,7 +98,12 @@ impl Binder<'_> {
         if matches(table.primary_key.iter().map(|c| Expr::Column(*c)).collect()) {
             targets.push(ConflictTarget::PrimaryKey);
         }
-        for (i, index) in table.indexes.iter().enumerate().filter(|(_, i)| i.unique) {
+        for (i, index) in table
+            .indexes
+            .iter()
+            .enumerate()
+            .filter(|(_, i)| i.is_declared_unique())
+        {
             let index = self.computed_index(table, index)?;
             if matches(index.keys.into_iter().map(|(key, _)| key).collect())
                 && index

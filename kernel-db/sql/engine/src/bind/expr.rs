@@ -361,10 +361,10 @@ impl Binder<'_> {
         negated: bool,
     ) -> Result<Typed> {
         let x = self.expr(x)?;
-        let pattern = self.expr(pattern)?;
-        let escape = match escape.map(|v| &v.value) {
+        let mut pattern = self.expr(pattern)?;
+        let escape = match escape.map(|given| (given, &given.value)) {
             None => Some('\\'),
-            Some(ast::Value::SingleQuotedString(s)) => {
+            Some((_, ast::Value::SingleQuotedString(s))) => {
                 let mut chars = s.chars();
                 match (chars.next(), chars.next()) {
                     (first, None) => first,
@@ -377,7 +377,11 @@ impl Binder<'_> {
                     }
                 }
             }
-            Some(other) => return Err(Error::unsupported(format!("escape {other}"))),
+            Some((given, _)) => {
+                let escape = self.expr(&ast::Expr::Value(given.clone()))?;
+                pattern = self.builtin("like_escape", vec![pattern, escape])?;
+                Some('\\')
+            }
         };
         self.like_bound(x, pattern, Some(escape), insensitive, negated)
     }

@@ -15,6 +15,7 @@ const NODES_MAX: usize = 128;
 /// twice nor forgotten.
 pub(super) fn inlined(def: &FunctionDef, catalog: &Arc<Catalog>, args: &[Expr]) -> Option<Typed> {
     if def.strict
+        || def.options.is_procedure
         || def.options.is_recorded
         || def.options.security_definer
         || !def.options.settings.is_empty()

@@ -39,6 +39,7 @@ mod notation;
 mod policies;
 mod position;
 mod printing;
+mod procedure_call;
 mod purpose;
 mod query;
 mod record_fields;
@@ -92,6 +93,7 @@ use named_windows::NamedWindows;
 pub use names::column_name;
 pub use policies::policy_condition;
 pub use printing::Printing;
+pub(crate) use procedure_call::output_arguments;
 use recursive::Cte;
 pub use rules::{
     Definition, action_rules, bind_default, bind_definition, column_defaults, table_rules,
@@ -183,6 +185,8 @@ pub(super) struct Binder<'a> {
     literals: Option<Box<constants::Literals>>,
     /// The function of the last call that was bound, if its body has replaced the call.
     inlined_call: Option<u32>,
+    /// The position and the name of the call in a CALL statement.
+    procedure: Option<(sqlparser::tokenizer::Span, String)>,
     /// An operand of the node being bound has the collation `C`.
     has_c_collation: bool,
     /// Of the columns that the next SELECT's rows go into.
@@ -380,6 +384,7 @@ impl<'a> Binder<'a> {
             printing_of_rows: Printing::default(),
             literals: None,
             inlined_call: None,
+            procedure: None,
             has_c_collation: false,
             target_types: Vec::new(),
             resolved: None,
@@ -465,6 +470,7 @@ impl<'a> Binder<'a> {
                 ..
             } => self.explain(statement, *analyze, options.as_deref().unwrap_or_default()),
             Statement::CreateFunction(create) if is_do(create) => self.do_block(create),
+            Statement::Call(call) => self.call_statement(call),
             Statement::NOTIFY { channel, payload } => self.notify(channel, payload.as_deref()),
             other => {
                 let command = session::command(other)?;

@@ -5,9 +5,11 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
+use super::polymorphic::Instances;
 use super::{Catalog, Dependencies, FunctionOptions, Key, Meta, NameScope, TriggerCall, serial};
 use crate::exec::ExecCtx;
 use crate::exec::compiled::Rows;
+use crate::functions::Binding;
 use crate::plan::Expr;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
@@ -73,6 +75,13 @@ pub struct Returns {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnType(#[serde(with = "serial::data_type")] pub DataType);
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoutineKind {
+    Function,
+    Aggregate,
+    Procedure,
+}
+
 /// One overload of a function.
 #[derive(Serialize, Deserialize)]
 pub struct FunctionDef {
@@ -92,6 +101,11 @@ pub struct FunctionDef {
     /// Set in the copy that one trigger calls.
     #[serde(skip)]
     pub trigger: Option<Arc<TriggerCall>>,
+    /// Set in an instance of a polymorphic function.
+    #[serde(skip)]
+    pub(super) binding: Option<Binding>,
+    #[serde(skip)]
+    pub(super) instances: Instances,
     /// The scope of the handle that this copy belongs to; see [`Catalog::callable`].
     #[serde(skip)]
     scope: Option<Arc<NameScope>>,
@@ -168,6 +182,8 @@ impl Clone for FunctionDef {
             strict: self.strict,
             options: self.options.clone(),
             trigger: self.trigger.clone(),
+            binding: self.binding,
+            instances: Instances::default(),
             scope: None,
             compiled: OnceLock::new(),
             fingerprint: OnceLock::new(),
@@ -196,9 +212,19 @@ impl FunctionDef {
             strict,
             options: FunctionOptions::default(),
             trigger: None,
+            binding: None,
+            instances: Instances::default(),
             scope: None,
             compiled: OnceLock::new(),
             fingerprint: OnceLock::new(),
+        }
+    }
+
+    pub fn kind(&self) -> RoutineKind {
+        match &self.options.aggregate {
+            Some(_) => RoutineKind::Aggregate,
+            None if self.options.is_procedure => RoutineKind::Procedure,
+            None => RoutineKind::Function,
         }
     }
 
@@ -218,6 +244,13 @@ impl FunctionDef {
     pub(super) fn under(&self, scope: &Arc<NameScope>) -> Self {
         Self {
             scope: Some(super::scope::within_function(scope, self)),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn in_same_scope(&self) -> Self {
+        Self {
+            scope: self.scope.clone(),
             ..self.clone()
         }
     }
@@ -278,16 +311,16 @@ impl FunctionDef {
         if !self.compiled.get().is_some_and(is_outdated) {
             return Ok(None);
         } else if self.trigger.is_some() {
-            let scope = self.scope.clone();
-            return Ok(Some(Arc::new(Self {
-                scope,
-                ..self.clone()
-            })));
+            return Ok(Some(Arc::new(self.in_same_scope())));
         }
         let catalog = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
         let def = catalog.object(self.id).and_then(super::Object::as_function);
         let dropped = || no_function(&self.name);
-        Ok(Some(catalog.callable(def.ok_or_else(dropped)?)))
+        let def = catalog.callable(def.ok_or_else(dropped)?);
+        match self.binding {
+            Some(binding) => def.instance(binding, &catalog).map(Some),
+            None => Ok(Some(def)),
+        }
     }
 
     /// Compiles the body only to find its errors. The functions and triggers that it calls are

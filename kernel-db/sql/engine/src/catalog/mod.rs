@@ -23,6 +23,7 @@ mod object;
 pub mod oid;
 mod options;
 mod past;
+mod polymorphic;
 mod quota;
 mod released;
 mod resolve;
@@ -50,6 +51,7 @@ pub use enums::{EnumDef, EnumLabel};
 pub use extension::Extension;
 pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,
+    RoutineKind,
 };
 pub use kernel_sql_syntax::ddl::options::{
     Deferral, Identity, IndexMethod, OnCommit, PolicyCommand, ReferentialAction, TriggerEvent,

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::functions::Volatility;
 
-/// Only `volatility`, `security_definer`, `variadic`, `is_trigger` and `is_recorded` change how a
-/// function is called. The rest is kept for `pg_proc` and `pg_get_functiondef`. A function stored
-/// without options has the defaults.
+/// Only `volatility`, `security_definer`, `variadic`, `is_trigger`, `is_procedure` and `is_recorded`
+/// change how a function is called. The rest is kept for `pg_proc` and `pg_get_functiondef`. A
+/// function stored without options has the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FunctionOptions {
@@ -24,6 +24,9 @@ pub struct FunctionOptions {
     pub variadic: bool,
     /// RETURNS trigger. Its `Returns` is that of a void function.
     pub is_trigger: bool,
+    /// Only CALL runs it. Its `Returns` is that of a function with the same arguments.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_procedure: bool,
     /// Its outermost calls are recorded for replay.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_recorded: bool,

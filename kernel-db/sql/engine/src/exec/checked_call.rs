@@ -36,6 +36,10 @@ pub(crate) fn compile_function(
     catalog: &Arc<Catalog>,
     def: &FunctionDef,
 ) -> Result<Arc<dyn Procedure>> {
+    if def.is_polymorphic() {
+        let what = "a polymorphic function without the types of a call";
+        return Err(kernel_base::error::Error::unsupported(what));
+    }
     let inner = match (&def.options.aggregate, def.language) {
         (Some(aggregate), _) => return super::user_aggregate::compile(catalog, def, aggregate),
         (None, Language::Plpgsql) => crate::plpgsql::compile(catalog, def)?,

@@ -437,8 +437,12 @@ fn run_statement(
             Ok(Done::new("SELECT", rows.len() as u64, rows))
         }
         Plan::Do(call, verb) => {
-            query::run(call, &Frame::new(params), ctx, &mut |_, _| Ok(true))?;
-            Ok(Done::new(verb, 0, Vec::new()))
+            let mut outputs = Vec::new();
+            query::run(call, &Frame::new(params), ctx, &mut |_, row| {
+                outputs.extend((*verb == CALL && !row.is_empty()).then_some(row));
+                Ok(true)
+            })?;
+            Ok(Done::new(verb, 0, outputs))
         }
         Plan::Insert(_) | Plan::Update(_) | Plan::Delete(_) if ctx.reads_past() => {
             Err(crate::settings::write_in_the_past("change rows"))
@@ -464,6 +468,7 @@ pub struct Done {
 
 /// The commands whose tags have no count.
 const EXPLAIN: &str = "EXPLAIN";
+pub(crate) const CALL: &str = "CALL";
 pub(crate) const DO: &str = "DO";
 pub(crate) const NOTIFY: &str = "NOTIFY";
 
@@ -496,7 +501,7 @@ impl Done {
 fn put_tag(out: &mut Vec<u8>, verb: &str, count: u64) {
     out.extend_from_slice(verb.as_bytes());
     match u8::try_from(count) {
-        _ if matches!(verb, EXPLAIN | DO | NOTIFY) => {}
+        _ if matches!(verb, EXPLAIN | CALL | DO | NOTIFY) => {}
         Ok(digit @ 0..=9) => out.extend_from_slice(&[b' ', b'0' + digit]),
         _ => out.extend_from_slice(format!(" {count}").as_bytes()),
     }

@@ -51,20 +51,37 @@ impl<'a> UniqueKey<'a> {
             None => self.table.primary_key.iter().map(|c| column(*c)).collect(),
         };
         let (names, values) = (names.join(", "), list(&self.values));
-        Error::new(sqlstate::UNIQUE_VIOLATION, message)
-            .detail(format!("Key ({names})=({values}) {what}."))
-            .about(subject(self.table, None, Some(self.name())))
+        let key = format!("({names})=({values})");
+        let error = if self.is_exclusion() {
+            Error::new(sqlstate::EXCLUSION_VIOLATION, message)
+                .detail(format!("Key {key} {what} {key}."))
+        } else {
+            Error::new(sqlstate::UNIQUE_VIOLATION, message).detail(format!("Key {key} {what}."))
+        };
+        error.about(subject(self.table, None, Some(self.name())))
     }
 
-    /// 23505 for a write.
+    fn is_exclusion(&self) -> bool {
+        self.index.is_some_and(|index| index.is_exclusion)
+    }
+
+    /// 23505 or 23P01 for a write.
     pub fn already_exists(&self) -> Error {
         let name = self.name();
+        if self.is_exclusion() {
+            let message = format!("conflicting key value violates exclusion constraint \"{name}\"");
+            return self.error(message, "conflicts with existing key");
+        }
         let message = format!("duplicate key value violates unique constraint \"{name}\"");
         self.error(message, "already exists")
     }
 
-    /// 23505 for a new index.
+    /// The same for a new index.
     pub fn is_duplicated(&self) -> Error {
+        if self.is_exclusion() {
+            let message = format!("could not create exclusion constraint \"{}\"", self.name());
+            return self.error(message, "conflicts with key");
+        }
         let message = format!("could not create unique index \"{}\"", self.name());
         self.error(message, "is duplicated")
     }

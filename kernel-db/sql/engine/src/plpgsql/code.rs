@@ -5,7 +5,7 @@ use super::scope::Variable;
 use crate::prepare::{Prepared, PreparedExpr};
 use crate::{DataType, Value};
 use kernel_base::error::Error;
-use kernel_sql_syntax::plpgsql::ast::{Condition, Level};
+use kernel_sql_syntax::plpgsql::ast::{Condition, Level, Motion};
 
 /// Number of a loop or labelled block that EXIT and CONTINUE can name.
 pub type Target = usize;
@@ -75,6 +75,8 @@ pub enum Code {
         into: Vec<Place>,
     },
     AssignElement(Box<ElementCode>),
+    /// With the slot that holds the name of the cursor.
+    Cursor(usize, Box<CursorCode>),
     Execute(Box<ExecuteCode>),
     Foreach(Box<ForeachCode>),
     Late(Box<LateBody>),
@@ -136,6 +138,28 @@ pub struct ExecuteCode {
     pub command: PreparedExpr,
     pub using: Vec<PreparedExpr>,
     pub destination: Destination,
+}
+
+#[derive(Debug)]
+pub enum CursorCode {
+    Open(OpenCode),
+    Fetch { motion: Motion, count: Value1, targets: Option<Vec<Variable>> },
+    Close,
+    Loop { open: OpenCode, record: Variable, target: Target, body: Vec<Code> },
+}
+
+#[derive(Debug)]
+pub struct OpenCode {
+    /// The values of a bound cursor's parameters.
+    pub arguments: Vec<(Place, Value1)>,
+    pub query: CursorSource,
+    pub scrolls: bool,
+}
+
+#[derive(Debug)]
+pub enum CursorSource {
+    Static(Box<Prepared>),
+    Dynamic(Box<ExecuteCode>),
 }
 
 /// Where the rows of an EXECUTE go.

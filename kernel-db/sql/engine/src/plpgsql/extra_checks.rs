@@ -5,7 +5,7 @@ use crate::exec::Notice;
 use crate::settings::{EXTRA_ERRORS, EXTRA_WARNINGS};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_sql_syntax::plpgsql::ast::{Block, ExecuteFor, Statement, StatementKind};
+use kernel_sql_syntax::plpgsql::ast::{CursorAction, Block, ExecuteFor, Statement, StatementKind};
 
 /// The variables that every trigger function has.
 const TRIGGER_VARIABLES: &str = "new old tg_name tg_when tg_level tg_op tg_relid tg_relname \
@@ -90,6 +90,11 @@ impl<'b> Variables<'b> {
                 S::Block(block) => self.block(block),
                 S::Loop { body, .. } | S::While { body, .. } | S::ForQuery { body, .. } => {
                     self.statements(body);
+                }
+                S::Cursor(_, action) => {
+                    if let CursorAction::Loop { body, .. } = &**action {
+                        self.statements(body);
+                    }
                 }
                 S::Foreach(each) => self.statements(&each.body),
                 S::ForRange(range) => {

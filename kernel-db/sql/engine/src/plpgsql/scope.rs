@@ -6,7 +6,7 @@ use super::code::Place;
 use crate::DataType;
 use crate::prepare::{self, Column, ParamScope};
 use kernel_base::error::{Error, Result};
-use kernel_sql_syntax::plpgsql::ast::Name;
+use kernel_sql_syntax::plpgsql::ast::{Fragment, Name};
 
 /// Most slots of a frame.
 const SLOTS_MAX: usize = 10_000;
@@ -64,6 +64,19 @@ pub struct Scopes {
     pub tables: HashMap<String, prepare::Name>,
     /// By the slot of an argument of type `record`: the names and slots of copies of its fields.
     pub argument_fields: HashMap<usize, Vec<(String, usize)>>,
+    /// By the slot of their variable.
+    pub bound_cursors: HashMap<usize, DeclaredCursor>,
+}
+
+/// A cursor whose declaration has its query.
+#[derive(Clone, Debug)]
+pub struct DeclaredCursor {
+    /// Their names and slots.
+    pub parameters: Vec<(String, usize)>,
+    pub query: Fragment,
+    /// The names that the query sees.
+    pub levels: Vec<Level>,
+    pub scrolls: bool,
 }
 
 impl Scopes {

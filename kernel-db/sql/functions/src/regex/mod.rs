@@ -36,6 +36,7 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("regexp_split_to_array", &[Text, Text, Text], TEXT_ARRAY, split_to_array).optional(1),
     f("substring", &[Text, Text], Text, |args, _| substring(args.text(0)?, args.text(1)?)),
     f("substring", &[Text, Text, Text], Text, |args, _| substring(args.text(0)?, &similar(&args[1..])?)),
+    f("like_escape", &[Text, Text], Text, like_escape),
     f("similar_to_escape", &[Text, Text], Text, |args, _| similar(args).map(Value::from)).optional(1),
 ];
 
@@ -246,6 +247,30 @@ fn split_to_array(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 fn substring(text: &str, pattern: &str) -> Result<Value> {
     Ok(Matcher::new(pattern, false).substring(text)?.into())
+}
+
+/// A LIKE pattern with another escape character as one with the backslash.
+fn like_escape(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let mut given = args.text(1)?.chars();
+    let escape = given.next();
+    if given.next().is_some() {
+        return Err(
+            Error::new(sqlstate::INVALID_ESCAPE_CHARACTER, "invalid escape string")
+                .hint("Escape string must be empty or one character."),
+        );
+    }
+    let mut pattern = String::new();
+    let mut is_escaped = false;
+    for letter in args.text(0)?.chars() {
+        let escapes = !is_escaped && Some(letter) == escape;
+        match letter {
+            _ if escapes => pattern.push('\\'),
+            '\\' if !is_escaped => pattern.push_str(r"\\"),
+            _ => pattern.push(letter),
+        }
+        is_escaped = escapes;
+    }
+    Ok(pattern.into())
 }
 
 /// The arguments are a SIMILAR TO pattern and an optional escape character.

@@ -15,7 +15,7 @@ pub mod tables;
 mod tokens;
 pub mod types;
 
-use sqlparser::ast::{Query, SetExpr, Statement};
+use sqlparser::ast::{CreateFunction, Query, SetExpr, Statement};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
@@ -30,6 +30,8 @@ pub enum Ddl {
     Namespace(namespace::Statement),
     Enum(enums::Statement),
     Extension(extension::Statement),
+    /// CREATE PROCEDURE, which has the clauses of a function.
+    Procedure(Box<CreateFunction>),
     Type(Box<types::Statement>),
     Role(access::RoleStatement),
     Membership(access::Membership),
@@ -70,6 +72,7 @@ const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
     enums::try_parse,
     extension::try_parse,
     namespace::parse::try_parse,
+    create_procedure,
     erase_subject,
     lock_table::try_parse,
     reindex::try_parse,
@@ -90,6 +93,19 @@ pub(crate) fn parse(parser: &mut Parser<'_>) -> Parse {
         }
     }
     Ok(None)
+}
+
+fn create_procedure(p: &mut Parser<'_>) -> Parse {
+    let or_replace = eat(p, "create or replace procedure");
+    if !or_replace && !eat(p, "create procedure") {
+        return Ok(None);
+    }
+    match p.parse_create_function(false, or_replace, false)? {
+        Statement::CreateFunction(create) if create.return_type.is_none() => {
+            Ok(Some(Ddl::Procedure(Box::new(create))))
+        }
+        _ => p.expected("a procedure without RETURNS", p.peek_token()),
+    }
 }
 
 fn erase_subject(p: &mut Parser<'_>) -> Parse {

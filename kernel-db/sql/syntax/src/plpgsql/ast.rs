@@ -16,7 +16,7 @@ pub struct Block {
     pub label: Option<String>,
     /// Of the outermost one: `#variable_conflict use_column`.
     pub columns_win: bool,
-    /// Of the outermost one: the body contains DDL or EXECUTE.
+    /// Of the outermost one: the body contains DDL, EXECUTE or a cursor.
     pub is_dynamic: bool,
     pub declarations: Vec<Declaration>,
     pub body: Vec<Statement>,
@@ -39,6 +39,48 @@ pub enum DeclarationKind {
     },
     /// `name ALIAS FOR other`.
     Alias(Name),
+    /// `name CURSOR FOR query`.
+    Cursor(BoundCursor),
+}
+
+#[derive(Clone, Debug)]
+pub struct BoundCursor {
+    pub parameters: Vec<(String, TypeName)>,
+    pub query: Fragment,
+    /// False for NO SCROLL.
+    pub scrolls: bool,
+}
+
+/// An argument of a bound cursor, with its name if it has one.
+pub type CursorArgument = (Option<String>, Fragment);
+
+#[derive(Clone, Debug)]
+pub enum CursorAction {
+    OpenBound(Vec<CursorArgument>),
+    Open { query: CursorQuery, scrolls: bool },
+    /// FETCH, or without targets MOVE.
+    Fetch { motion: Motion, count: Fragment, targets: Option<Vec<Name>> },
+    Close,
+    /// `FOR record IN cursor`.
+    Loop { label: Option<String>, record: String, arguments: Vec<CursorArgument>, body: Vec<Statement> },
+}
+
+#[derive(Clone, Debug)]
+pub enum CursorQuery {
+    Static(Fragment),
+    Dynamic(Execute),
+}
+
+/// What the count of a FETCH or a MOVE means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Motion {
+    /// The number of one row. A negative one counts from the end.
+    Absolute,
+    /// The distance to one row.
+    Relative,
+    /// So many of the next rows.
+    Forward,
+    Backward,
 }
 
 #[derive(Clone, Debug)]
@@ -139,6 +181,9 @@ pub enum StatementKind {
         into: Option<Into>,
     },
     Perform(Fragment),
+    /// The whole statement.
+    Call(Fragment),
+    Cursor(Name, Box<CursorAction>),
     Diagnostics {
         stacked: bool,
         items: Vec<(Name, String)>,

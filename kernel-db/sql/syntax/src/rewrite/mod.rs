@@ -37,7 +37,7 @@ pub fn rewrite(tokens: &[TokenWithSpan]) -> Result<Rewritten> {
     let tokens = query::rewrite(tables(tokens));
     query::check_storable(&tokens)?;
     let tokens = element_assignment::rewrite(tokens);
-    let tokens = routine_options(tokens)?;
+    let tokens = routine_options(tokens);
     let tokens = do_block::rewrite(tokens);
     Ok(Rewritten { tokens, as_of })
 }
@@ -170,18 +170,14 @@ fn awaits_query(before: &[TokenWithSpan]) -> bool {
 const COST: &str = "\0cost";
 const ROWS: &str = "\0rows";
 
-/// CREATE FUNCTION with COST and ROWS as SET clauses; 0A000 for CREATE PROCEDURE.
-fn routine_options(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
+/// CREATE FUNCTION with COST and ROWS as SET clauses.
+fn routine_options(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let places = solid(&tokens);
     let word = |i: usize| places.get(i).and_then(|p| keyword(&tokens[*p]));
     let replaces = word(1) == Some(Keyword::OR) && word(2) == Some(Keyword::REPLACE);
     match (word(0), word(if replaces { 3 } else { 1 })) {
         (Some(Keyword::CREATE), Some(Keyword::FUNCTION)) => {}
-        (Some(Keyword::CREATE), Some(Keyword::PROCEDURE)) => {
-            return Err(Error::unsupported("CREATE PROCEDURE")
-                .hint("write CREATE FUNCTION ... RETURNS void, and SELECT instead of CALL"));
-        }
-        _ => return Ok(tokens),
+        _ => return tokens,
     }
     let closes = |place: &usize| tokens[*place].token == Token::RParen;
     let mut depth = i32::from(places.last().is_some_and(closes));
@@ -200,7 +196,7 @@ fn routine_options(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>>
             );
         }
     }
-    Ok(tokens)
+    tokens
 }
 
 /// True if a SET clause of CREATE FUNCTION with this name stands for COST.

@@ -64,6 +64,45 @@ fn nulls(index: &Index) -> &'static str {
     }
 }
 
+/// A key with its operator class and its order.
+fn ordered_key(catalog: &Catalog, table: &Table, column: &IndexColumn, pretty: bool) -> String {
+    let class = column.operator_class.as_ref();
+    let class = class.map_or_else(String::new, |class| {
+        format!(" {}", super::gin_classes::shown(catalog, class))
+    });
+    let order = match (column.desc, column.nulls_reversed) {
+        (false, false) => "",
+        (false, true) => " NULLS FIRST",
+        (true, false) => " DESC",
+        (true, true) => " DESC NULLS LAST",
+    };
+    format!("{}{class}{order}", key(catalog, table, column, pretty))
+}
+
+fn storage_options(index: &Index) -> String {
+    if index.options.is_empty() {
+        return String::new();
+    }
+    let quote = |option: &String| match option.split_once('=') {
+        Some((name, value)) if quoted_identifier(value) != value => format!("{name}='{value}'"),
+        _ => option.clone(),
+    };
+    format!(" WITH ({})", list(index.options.iter().map(quote)))
+}
+
+/// What follows the word EXCLUDE.
+fn exclusion(catalog: &Catalog, table: &Table, index: &Index, pretty: bool) -> String {
+    let keys = index.columns.iter();
+    let keys = list(keys.map(|key| ordered_key(catalog, table, key, pretty) + " WITH ="));
+    let mut text = format!(" USING {} ({keys})", index.method.name());
+    text += &(include(table, index) + &storage_options(index));
+    if let Some(predicate) = &index.predicate {
+        let predicate = deparse::expression(catalog, Some(table), predicate, pretty);
+        text += &format!(" WHERE ({predicate})");
+    }
+    text
+}
+
 pub(super) fn index(
     catalog: &Catalog,
     table: &Table,
@@ -71,38 +110,29 @@ pub(super) fn index(
     pretty: bool,
 ) -> String {
     let index = index_or_primary(table, index);
-    let keys = list(index.columns.iter().map(|column| {
-        let class = column.operator_class.as_ref();
-        let class = class.map_or_else(String::new, |class| {
-            format!(" {}", super::gin_classes::shown(catalog, class))
-        });
-        let order = match (column.desc, column.nulls_reversed) {
-            (false, false) => "",
-            (false, true) => " NULLS FIRST",
-            (true, false) => " DESC",
-            (true, true) => " DESC NULLS LAST",
-        };
-        format!("{}{class}{order}", key(catalog, table, column, pretty))
-    }));
+    let keys = list(
+        index
+            .columns
+            .iter()
+            .map(|column| ordered_key(catalog, table, column, pretty)),
+    );
     let on = match pretty {
         true => table_name(catalog, table),
         false => qualified(catalog.schema_name(&table.meta), &table.name),
     };
     let mut text = format!(
         "CREATE {}INDEX {} ON {on} USING {} ({keys}){}{}",
-        if index.unique { "UNIQUE " } else { "" },
+        if index.is_declared_unique() {
+            "UNIQUE "
+        } else {
+            ""
+        },
         quoted_identifier(&index.name),
         index.method.name(),
         include(table, &index),
         nulls(&index),
     );
-    if !index.options.is_empty() {
-        let quote = |option: &String| match option.split_once('=') {
-            Some((name, value)) if quoted_identifier(value) != value => format!("{name}='{value}'"),
-            _ => option.clone(),
-        };
-        text += &format!(" WITH ({})", list(index.options.iter().map(quote)));
-    }
+    text += &storage_options(&index);
     if let Some(predicate) = &index.predicate {
         text += " WHERE ";
         text += &deparse::expression(catalog, Some(table), predicate, pretty);
@@ -114,6 +144,9 @@ pub(super) fn constraint(catalog: &Catalog, constraint: Constraint<'_>, pretty: 
     let table = constraint.table;
     let columns = || column_list(table, &constraint.columns());
     let body = match constraint.kind {
+        ConstraintKind::Key(Some(index)) if index.is_exclusion => {
+            exclusion(catalog, table, index, pretty)
+        }
         ConstraintKind::Key(index) => {
             let index = index_or_primary(table, index);
             format!(
@@ -189,6 +222,7 @@ fn argument(catalog: &Catalog, def: &FunctionDef, arg: &FunctionArg) -> String {
         _ if is_variadic(def, arg) => "VARIADIC ",
         ArgMode::Out => "OUT ",
         ArgMode::InOut => "INOUT ",
+        ArgMode::In if def.options.is_procedure => "IN ",
         ArgMode::In | ArgMode::Table => "",
     };
     let name = match arg.name.as_str() {
@@ -248,15 +282,20 @@ pub(super) fn result(catalog: &Catalog, def: &FunctionDef) -> String {
 }
 
 pub(super) fn function(catalog: &Catalog, def: &FunctionDef) -> String {
-    let mut quote = "$function".to_string();
+    let (kind, returns) = if def.options.is_procedure {
+        ("procedure", String::new())
+    } else {
+        ("function", format!(" RETURNS {}\n", result(catalog, def)))
+    };
+    let mut quote = format!("${kind}");
     while def.body.contains(&quote) {
         quote.push('x');
     }
     format!(
-        "CREATE OR REPLACE FUNCTION {}({})\n RETURNS {}\n LANGUAGE {}\n{}AS {quote}${}{quote}$\n",
+        "CREATE OR REPLACE {} {}({})\n{returns} LANGUAGE {}\n{}AS {quote}${}{quote}$\n",
+        kind.to_uppercase(),
         qualified(catalog.schema_name(&def.meta), &def.name),
         arguments(catalog, def, true),
-        result(catalog, def),
         language(def),
         def.options.definition(def.strict),
         def.body,

@@ -205,7 +205,13 @@ fn function(
 fn result(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     match built_in::Function::by_oid(oid_of(&args[0])) {
         Some(found) => Ok(found.result(catalog_of(ctx)).value()),
-        None => function(args, ctx, definitions::result),
+        None => {
+            let found = function_by_oid(catalog_of(ctx), oid_of(&args[0]));
+            let found = found.filter(|def| !def.options.is_procedure);
+            Ok(found
+                .map(|def| definitions::result(catalog_of(ctx), def))
+                .value())
+        }
     }
 }
 

@@ -7,12 +7,14 @@
 //! Left out on purpose: built-in operators are not listed, and tables have no
 //! row types.
 
+mod acl_items;
 mod built_in;
 mod definitions;
 mod deparse;
 pub(crate) mod functions;
 mod gin_classes;
 mod heartbeats;
+pub(crate) mod index_properties;
 pub(crate) mod lookups;
 mod model;
 pub(crate) mod oid;

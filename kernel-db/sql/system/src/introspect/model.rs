@@ -295,7 +295,7 @@ pub(super) struct Constraint<'a> {
 
 #[derive(Clone, Copy)]
 pub(super) enum ConstraintKind<'a> {
-    /// The primary key (`None`) or a UNIQUE constraint.
+    /// The primary key (`None`) or a UNIQUE or EXCLUDE constraint.
     Key(Option<&'a Index>),
     Check(&'a CheckDef),
     Foreign(&'a ForeignKey),
@@ -344,10 +344,15 @@ impl<'a> Constraint<'a> {
         }
     }
 
+    pub fn is_exclusion(self) -> bool {
+        matches!(self.kind, ConstraintKind::Key(Some(index)) if index.is_exclusion)
+    }
+
     /// `pg_constraint.contype`, and the keywords that declare the constraint.
     pub fn kind_names(self) -> (&'static str, &'static str) {
         match self.kind {
             ConstraintKind::Key(None) => ("p", "PRIMARY KEY"),
+            _ if self.is_exclusion() => ("x", "EXCLUDE"),
             ConstraintKind::Key(Some(_)) => ("u", "UNIQUE"),
             ConstraintKind::Check(_) => ("c", "CHECK"),
             ConstraintKind::Foreign(_) => ("f", "FOREIGN KEY"),

@@ -6,6 +6,7 @@ use kernel_sql_types::DataType::{self, Bool, Char, Regclass, Text};
 use kernel_sql_types::{Value, array};
 
 pub(crate) const SETS: &[(&str, Resolver)] = &[
+    ("aclexplode", super::acl_items::explode),
     ("pg_get_keywords", keywords),
     ("pg_options_to_table", options_to_table),
     ("pg_partition_ancestors", partition_ancestors),

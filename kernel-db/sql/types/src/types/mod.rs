@@ -84,7 +84,7 @@ pub enum DataType {
     Void,
     /// A whole row.
     Record,
-    /// Only in signatures of built-in functions. Resolution replaces it by an actual type.
+    /// Only in signatures of functions. Resolution replaces it by an actual type.
     Any(Polymorphic),
 }
 
@@ -103,6 +103,41 @@ pub enum Polymorphic {
     Enum = 3500,
     Compatible = 5077,
     CompatibleArray = 5078,
+}
+
+impl Polymorphic {
+    /// The kinds that a user's function may declare.
+    const DECLARABLE: [Self; 6] = [
+        Self::Array,
+        Self::Element,
+        Self::NonArray,
+        Self::Enum,
+        Self::Compatible,
+        Self::CompatibleArray,
+    ];
+
+    pub fn named(name: &str) -> Option<Self> {
+        Self::DECLARABLE
+            .into_iter()
+            .find(|kind| kind.name() == name)
+    }
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Independent => "\"any\"",
+            Self::Array => "anyarray",
+            Self::Element => "anyelement",
+            Self::NonArray => "anynonarray",
+            Self::Enum => "anyenum",
+            Self::Compatible => "anycompatible",
+            Self::CompatibleArray => "anycompatiblearray",
+        }
+    }
+
+    /// The arguments of these kinds are cast to a common type. Those of the others must agree.
+    pub fn is_compatible(self) -> bool {
+        matches!(self, Self::Compatible | Self::CompatibleArray)
+    }
 }
 
 /// Types of one category are candidates for one another in overload resolution. The discriminants
@@ -151,6 +186,7 @@ impl DataType {
     pub fn name(self) -> &'static str {
         match self {
             DataType::Array(element) => element.data_type().descriptor().array_name,
+            DataType::Any(kind) => kind.name(),
             other => other.descriptor().name,
         }
     }
@@ -226,6 +262,19 @@ impl DataType {
             DataType::OidVector => Some(DataType::Oid),
             _ => None,
         }
+    }
+
+    /// The type of each argument of a VARIADIC parameter of this type.
+    pub fn variadic_element(self) -> DataType {
+        match self {
+            DataType::Any(Polymorphic::Array) => DataType::Any(Polymorphic::Element),
+            DataType::Any(Polymorphic::CompatibleArray) => DataType::Any(Polymorphic::Compatible),
+            array => array.scalar(),
+        }
+    }
+
+    pub fn is_polymorphic(self) -> bool {
+        matches!(self, DataType::Any(_))
     }
 
     /// The element type of an array, else the type itself.
@@ -329,6 +378,7 @@ impl serde::Serialize for DataType {
     fn serialize<S: serde::Serializer>(&self, out: S) -> std::result::Result<S::Ok, S::Error> {
         match self.user_id() {
             Some(_) => out.collect_str(&self.oid()),
+            None if self.is_polymorphic() => out.serialize_str(self.name()),
             None => out.serialize_str(self.internal_name()),
         }
     }
@@ -339,7 +389,8 @@ impl<'de> serde::Deserialize<'de> for DataType {
         let name = String::deserialize(from)?;
         let found = match name.parse() {
             Ok(oid) => DataType::from_oid(oid),
-            Err(_) => DataType::from_internal_name(&name),
+            Err(_) => DataType::from_internal_name(&name)
+                .or_else(|| Polymorphic::named(&name).map(DataType::Any)),
         };
         found.ok_or_else(|| serde::de::Error::custom(format!("unknown type {name}")))
     }

@@ -54,6 +54,7 @@ impl Binder<'_> {
             vec![&row]
         };
         let collect = Call {
+            span: call.span,
             written: (None, name.clone()),
             name,
             args,

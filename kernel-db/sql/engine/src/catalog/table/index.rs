@@ -63,6 +63,9 @@ pub struct Index {
     pub since: Option<u64>,
     /// The index implements the UNIQUE constraint of the same name.
     pub is_constraint: bool,
+    /// That constraint is an EXCLUDE constraint whose operators are all `=`. It works as a unique one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_exclusion: bool,
     pub nulls_not_distinct: bool,
     /// SQL text of the WHERE clause of a partial index.
     pub predicate: Option<String>,
@@ -86,6 +89,11 @@ pub struct Index {
 }
 
 impl Index {
+    /// True if SQL calls the index unique. A foreign key or ON CONFLICT may then rely on it.
+    pub fn is_declared_unique(&self) -> bool {
+        self.unique && !self.is_exclusion
+    }
+
     /// False for a GIN index that waits for REINDEX.
     pub fn has_entries(&self) -> bool {
         self.method != IndexMethod::Gin || self.has_terms

@@ -54,6 +54,10 @@ impl Compiler<'_> {
         out: &mut Vec<(Place, Option<Value1>)>,
     ) -> Result<()> {
         let name = &declaration.name;
+        if let DeclarationKind::Cursor(cursor) = &declaration.kind {
+            out.push(self.declare_cursor(name, cursor)?);
+            return Ok(());
+        }
         let DeclarationKind::Variable {
             of,
             constant,
@@ -140,6 +144,14 @@ impl Compiler<'_> {
             )
         };
         self.scopes.resolve(name).ok_or_else(unknown)
+    }
+
+    /// The type of a cursor's parameter.
+    pub(super) fn parameter_type(&self, of: &TypeName) -> Result<DataType> {
+        match self.declared(of)? {
+            Declared::Scalar(declared, _) => Ok(self.catalog.base_type(declared)),
+            _ => Err(Error::unsupported("a record as the parameter of a cursor")),
+        }
     }
 
     fn declared(&self, of: &TypeName) -> Result<Declared> {

@@ -2,12 +2,12 @@
 
 use super::{Compiler, Sites};
 use crate::catalog::Flag;
-use crate::plpgsql::code::{Code, Destination, ExecuteCode, ResultShape};
+use crate::plpgsql::code::{Destination, ExecuteCode, ResultShape};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::plpgsql::ast::{Execute, ExecuteFor};
 
 impl Compiler<'_> {
-    pub(super) fn execute(&mut self, execute: &Execute) -> Result<Code> {
+    pub(super) fn execute_code(&mut self, execute: &Execute) -> Result<Box<ExecuteCode>> {
         Flag::DYNAMIC.note();
         (self.sites, self.writes) = (Sites::Many, true);
         let command = self.expr(&execute.command, None)?;
@@ -38,10 +38,10 @@ impl Compiler<'_> {
                 return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
             }
         };
-        Ok(Code::Execute(Box::new(ExecuteCode {
+        Ok(Box::new(ExecuteCode {
             command,
             using,
             destination,
-        })))
+        }))
     }
 }

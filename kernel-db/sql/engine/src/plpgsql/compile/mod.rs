@@ -2,7 +2,9 @@
 
 mod arrays;
 mod block;
+mod call;
 mod control;
+mod cursor;
 mod execute;
 mod fragment;
 mod late;
@@ -12,7 +14,7 @@ mod trigger;
 
 use std::sync::Arc;
 
-use super::code::{Code, Destination, Program, ResultShape, Target};
+use super::code::{Code, CursorCode, Destination, Program, ResultShape, Target};
 use super::scope::Scopes;
 use crate::catalog::{ArgMode, Catalog, Dependencies, Flag, FunctionDef};
 use crate::exec::replay::Site;
@@ -282,6 +284,7 @@ impl<'a> Compiler<'a> {
     fn site(&self, statement: &Statement, code: &Code) -> Site {
         let is_compound = match code {
             Code::Execute(code) => matches!(code.destination, Destination::Loop { .. }),
+            Code::Cursor(_, code) => matches!(**code, CursorCode::Loop { .. }),
             Code::If { .. } | Code::Case { .. } | Code::Loop { .. } | Code::Foreach(_) => true,
             _ => matches!(code, Code::ForRange(_) | Code::ForQuery { .. }),
         };
@@ -319,7 +322,7 @@ impl<'a> Compiler<'a> {
                 subscripts,
                 value,
             } => self.assign_element(target, subscripts, value)?,
-            StatementKind::Execute(execute) => self.execute(execute)?,
+            StatementKind::Execute(execute) => Code::Execute(self.execute_code(execute)?),
             StatementKind::Foreach(foreach) => self.foreach(foreach)?,
             StatementKind::If { arms, otherwise } => Code::If {
                 arms: self.arms(arms)?,
@@ -354,6 +357,8 @@ impl<'a> Compiler<'a> {
                 self.assert(condition, message.as_ref())?
             }
             StatementKind::Sql { text, into } => self.sql(text, into.as_ref())?,
+            StatementKind::Cursor(cursor, action) => self.cursor(cursor, action)?,
+            StatementKind::Call(text) => self.call(text)?,
             StatementKind::Perform(query) => Code::Sql {
                 statement: self.prepare(query)?,
                 into: None,

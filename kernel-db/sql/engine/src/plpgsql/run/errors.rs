@@ -78,6 +78,7 @@ impl Run<'_> {
         crate::exec::capture::store_writes(ctx)?;
         let (savepoint, state) = (ctx.store.savepoint(), ctx.state.clone());
         let context = ctx.env.context.clone();
+        let opened = self.cursors.opened;
         let error = match self.statements(ctx, &block.body) {
             Ok(flow) => return Ok(flow),
             Err(error) => error,
@@ -98,6 +99,7 @@ impl Run<'_> {
         ctx.env.budget.restore_lock_timeout(context.as_deref());
         ctx.env.context = context;
         rollback_to(savepoint, ctx)?;
+        self.cursors.close_after(opened);
         self.frame[block.state] = Value::text(error.sqlstate());
         self.frame[block.message] = Value::text(error.message());
         self.handling.push(error);

@@ -17,10 +17,10 @@ const STATEMENT_STEPS: usize = 100;
 
 /// The result of a command's last statement.
 #[derive(Default)]
-struct Executed {
+pub(super) struct Executed {
     /// None if the statement returns no rows.
-    columns: Option<Vec<Column>>,
-    rows: Vec<Vec<Value>>,
+    pub columns: Option<Vec<Column>>,
+    pub rows: Vec<Vec<Value>>,
 }
 
 impl<'p> Run<'p> {
@@ -100,14 +100,14 @@ impl<'p> Run<'p> {
         Ok(Flow::Next)
     }
 
-    fn places(&mut self, targets: &[Variable], columns: &[Column]) -> Result<Vec<Place>> {
+    pub(super) fn places(&mut self, targets: &[Variable], columns: &[Column]) -> Result<Vec<Place>> {
         let places = self.compiler()?.places(targets, columns)?;
         self.extend_frame()?;
         Ok(places)
     }
 
     /// Runs the statements of the command. Each is planned after the one before it has run.
-    fn run_command(&mut self, ctx: &mut ExecCtx<'_>, code: &ExecuteCode) -> Result<Executed> {
+    pub(super) fn run_command(&mut self, ctx: &mut ExecCtx<'_>, code: &ExecuteCode) -> Result<Executed> {
         let command = text::to_text(&code.command.eval(ctx, &self.frame)?);
         let command = command.ok_or_else(|| {
             Error::new(

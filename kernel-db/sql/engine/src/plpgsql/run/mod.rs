@@ -4,6 +4,7 @@
 //! partition's event loop.
 
 mod arrays;
+mod cursors;
 mod errors;
 mod execute;
 mod loops;
@@ -49,6 +50,7 @@ struct Run<'p> {
     /// Errors being handled, innermost last.
     handling: Vec<Error>,
     late: Option<Box<LateCompiler<'p>>>,
+    cursors: cursors::Cursors,
 }
 
 impl Procedure for Program {
@@ -74,6 +76,7 @@ impl Procedure for Program {
             row_count: 0,
             handling: Vec::new(),
             late: None,
+            cursors: Default::default(),
         };
         match &self.late {
             None => run.statements(ctx, &self.body)?,
@@ -169,6 +172,7 @@ impl Run<'_> {
             }
             Code::AssignRow { query, into } => self.assign_row(ctx, query.as_ref(), into)?,
             Code::AssignElement(code) => self.assign_element(ctx, code)?,
+            Code::Cursor(slot, code) => return self.cursor(ctx, *slot, code),
             Code::Execute(code) => return self.execute(ctx, code),
             Code::Foreach(code) => return self.foreach(ctx, code),
             Code::Late(body) => return self.late(ctx, body),

@@ -11,11 +11,12 @@ use crate::ddl::{Ddl, Parse, refused};
 use crate::rewrite::is_word;
 use kernel_base::error::Error;
 
-const KINDS: [(&str, Kind); 8] = [
+const KINDS: [(&str, Kind); 9] = [
+    ("procedure", Kind::Procedure),
     ("table", Kind::Table),
     ("sequence", Kind::Sequence),
     ("function", Kind::Function),
-    ("routine", Kind::Function),
+    ("routine", Kind::Routine),
     ("type", Kind::Type),
     ("schema", Kind::Schema),
     ("database", Kind::Database),
@@ -23,13 +24,11 @@ const KINDS: [(&str, Kind); 8] = [
 ];
 
 /// Kinds of objects that have privileges in PostgreSQL, and do not exist here or have none.
-const MISSING: [&str; 7] = [
-    "all procedures",
+const MISSING: [&str; 5] = [
     "foreign",
     "language",
     "large object",
     "parameter",
-    "procedure",
     "tablespace",
 ];
 
@@ -60,12 +59,12 @@ pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
         return Ok(Some(refused(p, Error::unsupported(what))));
     }
     let (kind, objects) = if eat(p, "all") {
-        let kind = plural_kind(p, &KINDS[..4])?;
+        let kind = plural_kind(p, &KINDS[..5])?;
         expect(p, "in schema")?;
         (kind, Objects::InSchemas(p.parse_comma_separated(name)?))
     } else {
         let found = KINDS.iter().find(|(word, ..)| !is_table && eat(p, word));
-        let &(_, kind) = found.unwrap_or(&KINDS[0]);
+        let kind = found.map_or(Kind::Table, |(_, kind)| *kind);
         let targets = p.parse_comma_separated(|p| target(p, kind))?;
         (kind, Objects::Named(targets))
     };
@@ -154,7 +153,7 @@ fn default_privileges(p: &mut Parser<'_>) -> Parsed<Ddl> {
     }
     let mut terms = privileges(p, is_grant)?;
     expect(p, "on")?;
-    let kind = plural_kind(p, &KINDS[..6])?;
+    let kind = plural_kind(p, &KINDS[1..7])?;
     grantees(p, &mut terms)?;
     Ok(Ddl::DefaultPrivileges(DefaultPrivileges {
         roles,

@@ -105,6 +105,9 @@ pub enum Kind {
     Sequence,
     Index,
     Function,
+    Procedure,
+    /// A function, a procedure or an aggregate.
+    Routine,
     Aggregate,
     Type,
     Domain,
@@ -114,7 +117,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 16] = [
         Self::Database,
         Self::Schema,
         Self::Table,
@@ -123,6 +126,8 @@ impl Kind {
         Self::Sequence,
         Self::Index,
         Self::Function,
+        Self::Procedure,
+        Self::Routine,
         Self::Aggregate,
         Self::Type,
         Self::Domain,
@@ -130,6 +135,13 @@ impl Kind {
         Self::Constraint,
         Self::Trigger,
     ];
+
+    pub fn is_routine(self) -> bool {
+        matches!(
+            self,
+            Self::Function | Self::Procedure | Self::Routine | Self::Aggregate
+        )
+    }
 
     /// The keyword, in lower case.
     pub fn name(self) -> &'static str {
@@ -142,6 +154,8 @@ impl Kind {
             Self::Sequence => "sequence",
             Self::Index => "index",
             Self::Function => "function",
+            Self::Procedure => "procedure",
+            Self::Routine => "routine",
             Self::Type => "type",
             Self::Aggregate => "aggregate",
             Self::Domain => "domain",

@@ -159,7 +159,7 @@ pub(in crate::ddl) fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
     if matches!(kind, Kind::Constraint | Kind::Trigger) {
         expect(p, "on")?;
         parts.splice(..0, dotted_name(p)?);
-    } else if matches!(kind, Kind::Function | Kind::Aggregate) && p.consume_token(&Token::LParen) {
+    } else if kind.is_routine() && p.consume_token(&Token::LParen) {
         let _ = kind == Kind::Aggregate && p.consume_token(&Token::Mul);
         let all = p.parse_comma_separated0(argument, Token::RParen)?;
         p.expect_token(&Token::RParen)?;
@@ -194,6 +194,8 @@ fn drop_statement(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
             Kind::Schema,
             Kind::View,
             Kind::MaterializedView,
+            Kind::Procedure,
+            Kind::Routine,
         ],
     ) else {
         return Ok(None);
@@ -234,6 +236,8 @@ fn alter(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
             View,
             MaterializedView,
             Function,
+            Kind::Procedure,
+            Kind::Routine,
             Kind::Aggregate,
             Type,
             Kind::Domain,
@@ -269,7 +273,10 @@ fn alter(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
 }
 
 fn action(p: &mut Parser<'_>, kind: Kind) -> Parsed<Option<Action>> {
-    let has_settings = matches!(kind, Kind::Database | Kind::Function);
+    let has_settings = matches!(
+        kind,
+        Kind::Database | Kind::Function | Kind::Procedure | Kind::Routine
+    );
     let has_schema = !matches!(kind, Kind::Database | Kind::Schema);
     Ok(Some(if eat(p, "rename to") {
         Action::Rename(name(p)?)

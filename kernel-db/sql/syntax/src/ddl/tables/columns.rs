@@ -4,7 +4,7 @@ use sqlparser::dialect::{Dialect, Precedence};
 use sqlparser::tokenizer::Token;
 
 use super::{
-    ColumnSpec, ConstraintKind, ConstraintSpec, ForeignKeySpec, KeySpec, Read, Reader,
+    ColumnSpec, ConstraintKind, ConstraintSpec, CreateIndex, ForeignKeySpec, KeySpec, Read, Reader,
     SequenceOptions, ValueSource, invalid, unsupported,
 };
 use crate::ddl::options::{Deferral, Identity, ReferentialAction};
@@ -100,13 +100,41 @@ impl Reader<'_, '_> {
 
     pub(super) fn table_constraint(&mut self) -> Read<ConstraintSpec> {
         let name = self.constraint_name()?;
-        if self.sees("exclude") {
-            return unsupported("an exclusion constraint");
+        if self.take("exclude") {
+            let kind = ConstraintKind::Exclusion(Box::new(self.exclusion()?));
+            return self.attributes(name, kind, true);
         }
         match self.constraint_kind(None)? {
             Some(kind) => self.attributes(name, kind, true),
             None => self.unexpected("a constraint"),
         }
+    }
+
+    fn exclusion(&mut self) -> Read<CreateIndex> {
+        let mut index = CreateIndex::default();
+        if self.take("using") {
+            index.method = self.index_method()?;
+        }
+        let element = |reader: &mut Self| {
+            let key = reader.index_key()?;
+            reader.expect("with")?;
+            if !reader.parser.consume_token(&Token::Eq) {
+                return unsupported("an exclusion constraint with another operator than =");
+            }
+            Ok(key)
+        };
+        index.keys = self.enclosed(|reader| reader.list(element))?;
+        if self.take("include") {
+            index.include = self.identifiers()?;
+        }
+        index.options = self.optional_storage_options()?;
+        if self.take("using index tablespace") {
+            self.tablespace()?;
+        }
+        if self.take("where") {
+            index.predicate = Some(Box::new(self.enclosed(Self::expr)?));
+        }
+        Ok(index)
     }
 
     /// A constraint of `column`, or one that lists its columns.
@@ -236,7 +264,12 @@ impl Reader<'_, '_> {
             ConstraintKind::Key(_) if deferrable => {
                 return unsupported("a deferrable primary key or unique constraint");
             }
-            ConstraintKind::Key(_) if not_valid => "key constraints cannot be marked NOT VALID",
+            ConstraintKind::Exclusion(_) if deferrable => {
+                return unsupported("a deferrable exclusion constraint");
+            }
+            ConstraintKind::Key(_) | ConstraintKind::Exclusion(_) if not_valid => {
+                "key constraints cannot be marked NOT VALID"
+            }
             _ => {
                 return Ok(ConstraintSpec {
                     name,

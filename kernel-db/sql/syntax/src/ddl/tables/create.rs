@@ -174,7 +174,7 @@ impl Reader<'_, '_> {
         found.unwrap_or(false)
     }
 
-    fn index_method(&mut self) -> Read<IndexMethod> {
+    pub(super) fn index_method(&mut self) -> Read<IndexMethod> {
         let error = match self.identifier()?.as_str() {
             "btree" => return Ok(IndexMethod::Btree),
             "hash" => return Ok(IndexMethod::Hash),
@@ -189,7 +189,7 @@ impl Reader<'_, '_> {
         Err(error.into())
     }
 
-    fn index_key(&mut self) -> Read<IndexKey> {
+    pub(super) fn index_key(&mut self) -> Read<IndexKey> {
         let is_column = self.parser.peek_nth_token_ref(1).token != Token::LParen
             && self.parser.peek_nth_token_ref(1).token != Token::Period;
         let expr = if self.sees_token(&Token::LParen) {
@@ -200,9 +200,9 @@ impl Reader<'_, '_> {
             self.parser.parse_subexpr(u8::MAX)?
         };
         self.collation()?;
-        let ordering = ["asc", "desc", "nulls first", "nulls last"];
+        let clauses = ["asc", "desc", "nulls first", "nulls last", "with"];
         let has_class = matches!(self.parser.peek_token_ref().token, Token::Word(_))
-            && !ordering.iter().any(|words| self.sees(words));
+            && !clauses.iter().any(|words| self.sees(words));
         Ok(IndexKey {
             expr,
             operator_class: has_class.then(|| self.name()).transpose()?.map(|n| n.name),

@@ -140,6 +140,8 @@ pub struct ConstraintSpec {
 pub enum ConstraintKind {
     Check(Box<Expr>),
     Key(KeySpec),
+    /// EXCLUDE with `=` for each key.
+    Exclusion(Box<CreateIndex>),
     ForeignKey(ForeignKeySpec),
 }
 

@@ -1,6 +1,6 @@
 //! Blocks: labels, declarations, bodies, exception handlers.
 
-use super::super::ast::{
+use super::super::ast::{Fragment, 
     Block, Condition, Declaration, DeclarationKind, Handler, Statement, TypeName,
 };
 use super::super::conditions;
@@ -91,14 +91,11 @@ impl Parser<'_> {
             });
         }
         let constant = self.eat_word("constant");
-        let scroll = usize::from(self.at_word("no"));
-        let scrolls = self.word_at(scroll, "scroll") && self.word_at(scroll + 1, "cursor");
-        if scrolls || self.at_word("cursor") || self.at_word("refcursor") {
-            return Err(
-                Error::unsupported("a cursor variable").hint("use FOR variable IN query LOOP")
-            );
+        if let Some(cursor) = self.bound_cursor(&name)? {
+            let kind = DeclarationKind::Cursor(cursor);
+            return Ok(Declaration { name, kind });
         }
-        let of = self.type_name()?;
+        let of = self.type_name(&["not", "default", ":=", "=", ";"])?;
         let not_null = self.at_word("not") && self.word_at(1, "null");
         if not_null {
             self.advance();
@@ -121,13 +118,20 @@ impl Parser<'_> {
         })
     }
 
-    fn type_name(&mut self) -> Result<TypeName> {
+    /// `ends` are the symbols that may follow it.
+    pub(super) fn type_name(&mut self, ends: &[&str]) -> Result<TypeName> {
         let first = self.next;
+        if self.at_word("refcursor") && !self.symbol_at(1, "[") {
+            // Its value is the name of a cursor.
+            let at = self.advance().start;
+            let text = "text".to_owned();
+            return Ok(TypeName::Sql(Fragment { text, at }));
+        }
         if self.at_word("record") {
             self.advance();
             return Ok(TypeName::Record);
         }
-        self.skip_to(&["not", "default", ":=", "=", ";", "%", "collate"])?;
+        self.skip_to(&[ends, &["%", "collate"]].concat())?;
         if self.at_word("collate") {
             return Err(Error::unsupported("COLLATE of a variable"));
         }

@@ -7,9 +7,7 @@ use kernel_base::error::{Error, Result};
 
 /// Words that begin a statement of another kind than an assignment.
 const LEAVING: [&str; 2] = ["exit", "continue"];
-const REFUSED: [&str; 9] = [
-    "open", "fetch", "move", "close", "commit", "rollback", "call", "listen", "unlisten",
-];
+const REFUSED: [&str; 4] = ["commit", "rollback", "listen", "unlisten"];
 /// Words that begin a statement about the schema.
 const SCHEMA: [&str; 12] = [
     "create", "alter", "drop", "truncate", "comment", "lock", "do", "grant", "revoke", "reassign",
@@ -49,6 +47,12 @@ impl Parser<'_> {
             "raise" => self.raise()?,
             "assert" => self.assert()?,
             "perform" => self.perform()?,
+            "call" => {
+                let text = self.fragment(&[";"])?;
+                self.advance();
+                StatementKind::Call(text)
+            }
+            "open" | "fetch" | "move" | "close" => self.cursor_statement(&word)?,
             "get" => self.diagnostics()?,
             "null" => {
                 self.advance();
@@ -205,6 +209,9 @@ impl Parser<'_> {
         self.expect_word("in")?;
         if self.eat_word("execute") {
             return self.for_execute(label, targets);
+        }
+        if self.at_bound_cursor() {
+            return self.for_cursor(label, &targets);
         }
         let reverse = self.eat_word("reverse");
         let first = self.next;

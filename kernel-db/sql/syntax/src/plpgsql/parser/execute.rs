@@ -48,7 +48,7 @@ impl Parser<'_> {
         Ok(self.dynamic(command, using, ExecuteFor::Return))
     }
 
-    fn using_values(&mut self, stops: &[&str]) -> Result<Vec<Fragment>> {
+    pub(super) fn using_values(&mut self, stops: &[&str]) -> Result<Vec<Fragment>> {
         let mut values = Vec::new();
         let mut more = self.eat_word("using");
         while more {

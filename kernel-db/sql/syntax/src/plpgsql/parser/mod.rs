@@ -2,6 +2,7 @@
 
 mod block;
 mod control;
+mod cursor;
 mod execute;
 mod raise;
 mod sql;
@@ -21,6 +22,7 @@ pub fn parse(body: &str) -> Result<Block> {
         next: 0,
         depth: 0,
         is_dynamic: false,
+        bound_cursors: Vec::new(),
     };
     let columns_win = parser.directives()?;
     let label = parser.label()?;
@@ -39,6 +41,8 @@ struct Parser<'a> {
     next: usize,
     depth: usize,
     is_dynamic: bool,
+    /// The names of those that are declared so far.
+    bound_cursors: Vec<String>,
 }
 
 impl Parser<'_> {

@@ -396,7 +396,7 @@ impl Printer<'_> {
         let given: Vec<DataType> = given.collect::<Option<_>>()?;
         let own = self.catalog.functions_in(schema.as_deref(), &name);
         let (shown, mut wanted) = match (&own[..], name.as_str()) {
-            ([def], _) if !def.options.variadic => {
+            ([def], _) if !def.options.variadic && !def.is_polymorphic() => {
                 let is_visible = self.catalog.functions_named(&name).len() == 1
                     && reg::is_function_visible(self.catalog, def);
                 let shown = is_visible.then(|| quoted_identifier(&name));

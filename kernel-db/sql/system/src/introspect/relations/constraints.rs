@@ -36,7 +36,8 @@ pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
             indrelid = oid::table(table),
             indnatts = columns.len(),
             indnkeyatts = index.columns.len(),
-            indisunique = index.unique,
+            indisunique = index.is_declared_unique(),
+            indisexclusion = index.is_exclusion,
             indnullsnotdistinct = index.nulls_not_distinct,
             indisprimary = secondary.is_none(),
             indimmediate = true,
@@ -90,6 +91,11 @@ pub(super) fn constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
             ConstraintKind::Key(index) => {
                 let part = Part::Index(index.map_or(0, |index| index.id));
                 set!(rows; conindid = oid::part(catalog, &table.meta, part));
+                if let Some(index) = index.filter(|index| index.is_exclusion) {
+                    let number =
+                        |key: &IndexColumn| key.position().map_or(0, |at| table.number_of(at));
+                    set!(rows; conkey = index.columns.iter().map(number).collect::<Vec<_>>());
+                }
             }
             ConstraintKind::Check(check) => set!(rows; conbin = &check.expr, connoinherit = false),
             ConstraintKind::Foreign(key) => {

@@ -264,16 +264,17 @@ fn specific_name(rows: &mut Rows<'_>, catalog: &Catalog, def: &FunctionDef) {
 fn routines(rows: &mut Rows<'_>, catalog: &Catalog) {
     for def in catalog.functions() {
         let language = definitions::language(def).to_uppercase();
+        let is_function = !def.options.is_procedure;
         row!(rows;
-            routine_type = "FUNCTION",
-            dtd_identifier = 0,
+            routine_type = if is_function { "FUNCTION" } else { "PROCEDURE" },
+            dtd_identifier = is_function.then_some(0),
             routine_body = if language == "SQL" { "SQL" } else { "EXTERNAL" },
             routine_definition = &def.body,
             external_language = language,
             parameter_style = "GENERAL",
             is_deterministic = def.options.volatility == Volatility::Immutable,
             sql_data_access = "MODIFIES",
-            is_null_call = def.strict,
+            is_null_call = is_function.then_some(def.strict),
             schema_level_routine = true,
             max_dynamic_result_sets = 0,
             security_type = if def.options.security_definer { "DEFINER" } else { "INVOKER" },
@@ -283,7 +284,9 @@ fn routines(rows: &mut Rows<'_>, catalog: &Catalog) {
         specific_name(rows, catalog, def);
         let schema = catalog.schema_name(&def.meta);
         name(rows, catalog, "routine", schema, &def.name);
-        type_names(rows, catalog, "type_udt", def.returns.data_type);
+        if is_function {
+            type_names(rows, catalog, "type_udt", def.returns.data_type);
+        }
     }
 }
 
@@ -324,6 +327,11 @@ fn not_null_checks(catalog: &Catalog) -> impl Iterator<Item = (&Table, String, &
     })
 }
 
+/// The standard has no EXCLUDE constraints.
+fn standard_constraints(catalog: &Catalog) -> impl Iterator<Item = Constraint<'_>> {
+    Constraint::all(catalog).filter(|constraint| !constraint.is_exclusion())
+}
+
 fn table_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
     let add = |rows: &mut Rows<'_>, table: &Table, own: &str, kind: &str, deferral: Deferral| {
         row!(rows;
@@ -335,7 +343,7 @@ fn table_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
         name_beside(rows, catalog, "constraint", table, own);
         name_beside(rows, catalog, "table", table, &table.name);
     };
-    for c in Constraint::all(catalog) {
+    for c in standard_constraints(catalog) {
         add(rows, c.table, c.name(), c.kind_names().1, c.deferral());
         if let ConstraintKind::Key(Some(index)) = c.kind {
             set!(rows; nulls_distinct = !index.nulls_not_distinct);
@@ -347,7 +355,7 @@ fn table_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn check_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for c in Constraint::all(catalog) {
+    for c in standard_constraints(catalog) {
         if let ConstraintKind::Check(check) = c.kind {
             let text = deparse::expression(catalog, Some(c.table), &check.expr, false);
             row!(rows; check_clause = format!("({text})"));
@@ -369,7 +377,7 @@ fn referenced<'a>(catalog: &'a Catalog, constraint: Constraint<'_>) -> Option<Co
 }
 
 fn key_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for c in Constraint::all(catalog).filter(|c| !matches!(c.kind, ConstraintKind::Check(_))) {
+    for c in standard_constraints(catalog).filter(|c| !matches!(c.kind, ConstraintKind::Check(_))) {
         let unique = referenced(catalog, c).map(Constraint::columns);
         for (at, number) in c.columns().into_iter().enumerate() {
             row!(rows; column_name = column_name(c.table, number), ordinal_position = at + 1);
@@ -385,7 +393,7 @@ fn key_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn constraint_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for c in Constraint::all(catalog) {
+    for c in standard_constraints(catalog) {
         let (table, numbers) = match c.kind {
             ConstraintKind::Foreign(key) => match catalog.table_by_oid(key.parent) {
                 Some(parent) => (&**parent, key.parent_columns.clone()),
@@ -402,7 +410,7 @@ fn constraint_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn referential_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for c in Constraint::all(catalog) {
+    for c in standard_constraints(catalog) {
         let ConstraintKind::Foreign(key) = c.kind else {
             continue;
         };

@@ -5,7 +5,9 @@ use super::super::definitions::{is_variadic, variadic};
 use super::super::model::namespace;
 use super::super::oid;
 use super::super::rows::{Rows, row, set};
-use kernel_sql_engine::catalog::{ArgMode, Catalog, FunctionArg, FunctionDef, Language};
+use kernel_sql_engine::catalog::{
+    ArgMode, Catalog, FunctionArg, FunctionDef, Language, RoutineKind,
+};
 
 pub(super) fn functions(rows: &mut Rows<'_>, catalog: &Catalog) {
     built_in::functions(rows);
@@ -24,18 +26,32 @@ pub(super) fn functions(rows: &mut Rows<'_>, catalog: &Catalog) {
             },
             procost = options.cost(),
             prorows = if def.returns.set { options.rows() } else { 0.0 },
-            provariadic = variadic(def).map_or(0, |arg| arg.data_type.scalar().oid()),
-            prokind = if options.aggregate.is_some() { "a" } else { "f" },
+            provariadic = variadic(def).map_or(0, |arg| arg.data_type.variadic_element().oid()),
+            prokind = match def.kind() {
+                RoutineKind::Function => "f",
+                RoutineKind::Aggregate => "a",
+                RoutineKind::Procedure => "p",
+            },
             prosecdef = options.security_definer,
             proisstrict = def.strict,
             proretset = def.returns.set,
             provolatile = options.volatility_code(),
             proparallel = options.parallel_code(),
-            prorettype = if options.is_trigger { oid::TRIGGER } else { def.returns.declared_type().oid() },
+            prorettype = result_oid(def),
             prosrc = &def.body,
             proconfig = Some(settings).filter(|settings| !settings.is_empty()),
         );
         arguments(rows, def);
+    }
+}
+
+fn result_oid(def: &FunctionDef) -> u32 {
+    if def.options.is_trigger {
+        oid::TRIGGER
+    } else if def.options.is_procedure && !def.returns.columns.is_empty() {
+        kernel_sql_types::DataType::Record.oid()
+    } else {
+        def.returns.declared_type().oid()
     }
 }
 

@@ -1,0 +1,65 @@
+-- CREATE PROCEDURE and CALL.
+CREATE TABLE account (id int PRIMARY KEY, balance int CHECK (balance >= 0));
+CREATE PROCEDURE open_account(id int, amount int DEFAULT 10) LANGUAGE sql AS $$ INSERT INTO account VALUES (id, amount) $$;
+CALL open_account(1);
+CALL public.open_account(amount => 20, id => 1 + 1);
+CALL open_account(1);
+CREATE PROCEDURE move(a int, b int, INOUT amount int, OUT rest int) LANGUAGE plpgsql AS $$ BEGIN UPDATE account SET balance = balance + amount WHERE id = b; UPDATE account SET balance = balance - amount WHERE id = a RETURNING balance INTO rest; amount := -amount; END $$;
+CALL move(1, 2, 3, NULL);
+CALL move(1, 2, rest => NULL, amount => 1);
+CALL move(1, 2, 100, NULL);
+CALL move(1, 2, 3);
+SELECT * FROM account ORDER BY id;
+CREATE PROCEDURE total(OUT int8) LANGUAGE sql AS $$ SELECT sum(balance) FROM account $$;
+CALL total(NULL);
+BEGIN;
+CALL open_account(3);
+CALL total(0);
+ROLLBACK;
+CALL total(NULL);
+-- From PL/pgSQL and from SQL functions.
+CREATE FUNCTION pay(n int) RETURNS text LANGUAGE plpgsql AS $$ DECLARE rest int8; BEGIN CALL open_account(4); CALL move(2, 4, n, rest); RETURN n || ' ' || rest || ' ' || found; END $$;
+SELECT pay(2);
+DO $$ DECLARE rest int; BEGIN CALL move(2, 4, 1, rest); END $$;
+DO $$ DECLARE n int := 1000; rest int; BEGIN CALL move(2, 4, n, rest); EXCEPTION WHEN check_violation THEN CALL open_account(5, n); END $$;
+CREATE FUNCTION open_six() RETURNS void LANGUAGE sql AS $$ CALL open_account(6) $$;
+SELECT open_six();
+SELECT * FROM account ORDER BY id;
+CREATE PROCEDURE make(name text) LANGUAGE plpgsql AS $$ BEGIN EXECUTE format('CREATE TABLE %I (k int)', name); END $$;
+CALL make('made');
+SELECT count(*) FROM made;
+CREATE PROCEDURE double(INOUT v anyelement) LANGUAGE plpgsql AS $$ BEGIN v := v + v; END $$;
+CALL double(1.5);
+-- A procedure is no function.
+SELECT open_account(7);
+SELECT * FROM open_account(7);
+CALL open_account(open_account(7));
+CALL pay(1);
+CALL abs(1);
+CALL absent();
+CREATE OR REPLACE FUNCTION open_account(id int, amount int DEFAULT 10) RETURNS void LANGUAGE sql AS '';
+CREATE OR REPLACE PROCEDURE pay(n int) LANGUAGE sql AS '';
+CREATE PROCEDURE bad() STRICT LANGUAGE sql AS '';
+CREATE PROCEDURE bad() RETURNS int LANGUAGE sql AS 'SELECT 1';
+CREATE PROCEDURE bad(a int DEFAULT 1, OUT b int) LANGUAGE sql AS 'SELECT 1';
+-- differs: not built: transaction control in a procedure
+CREATE PROCEDURE commits() LANGUAGE plpgsql AS $$ BEGIN COMMIT; END $$;
+-- The catalogue.
+SELECT proname, prokind, prorettype, proargtypes::text, proargmodes, pg_get_function_arguments(oid), pg_get_function_result(oid) FROM pg_proc WHERE proname IN ('open_account', 'move', 'total') ORDER BY 1;
+SELECT pg_get_functiondef('move'::regproc);
+SELECT routine_name::text, routine_type::text, data_type::text FROM information_schema.routines WHERE routine_name IN ('pay', 'move') ORDER BY 1;
+COMMENT ON PROCEDURE move IS 'moves';
+COMMENT ON FUNCTION move IS 'moves';
+ALTER PROCEDURE total(OUT int8) RENAME TO everything;
+ALTER ROUTINE everything SET search_path = public;
+REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC;
+SELECT has_function_privilege('public', 'everything()', 'EXECUTE'), has_function_privilege('public', 'pay(int)', 'EXECUTE');
+REVOKE EXECUTE ON ALL PROCEDURES IN SCHEMA public FROM PUBLIC;
+GRANT EXECUTE ON PROCEDURE make TO PUBLIC;
+SELECT has_function_privilege('public', 'everything()', 'EXECUTE'), has_function_privilege('public', 'make(text)', 'EXECUTE');
+DROP FUNCTION everything;
+DROP PROCEDURE pay;
+DROP PROCEDURE everything, move(int, int, int, int);
+DROP PROCEDURE IF EXISTS everything;
+DROP ROUTINE pay, make(text);
+CALL make('again');
