@@ -143,9 +143,18 @@ pub struct ExecuteCode {
 #[derive(Debug)]
 pub enum CursorCode {
     Open(OpenCode),
-    Fetch { motion: Motion, count: Value1, targets: Option<Vec<Variable>> },
+    Fetch {
+        motion: Motion,
+        count: Value1,
+        targets: Option<Vec<Variable>>,
+    },
     Close,
-    Loop { open: OpenCode, record: Variable, target: Target, body: Vec<Code> },
+    Loop {
+        open: OpenCode,
+        record: Variable,
+        target: Target,
+        body: Vec<Code>,
+    },
 }
 
 #[derive(Debug)]

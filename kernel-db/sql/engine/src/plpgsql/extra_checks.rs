@@ -5,7 +5,7 @@ use crate::exec::Notice;
 use crate::settings::{EXTRA_ERRORS, EXTRA_WARNINGS};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_sql_syntax::plpgsql::ast::{CursorAction, Block, ExecuteFor, Statement, StatementKind};
+use kernel_sql_syntax::plpgsql::ast::{Block, CursorAction, ExecuteFor, Statement, StatementKind};
 
 /// The variables that every trigger function has.
 const TRIGGER_VARIABLES: &str = "new old tg_name tg_when tg_level tg_op tg_relid tg_relname \

@@ -57,12 +57,24 @@ pub type CursorArgument = (Option<String>, Fragment);
 #[derive(Clone, Debug)]
 pub enum CursorAction {
     OpenBound(Vec<CursorArgument>),
-    Open { query: CursorQuery, scrolls: bool },
+    Open {
+        query: CursorQuery,
+        scrolls: bool,
+    },
     /// FETCH, or without targets MOVE.
-    Fetch { motion: Motion, count: Fragment, targets: Option<Vec<Name>> },
+    Fetch {
+        motion: Motion,
+        count: Fragment,
+        targets: Option<Vec<Name>>,
+    },
     Close,
     /// `FOR record IN cursor`.
-    Loop { label: Option<String>, record: String, arguments: Vec<CursorArgument>, body: Vec<Statement> },
+    Loop {
+        label: Option<String>,
+        record: String,
+        arguments: Vec<CursorArgument>,
+        body: Vec<Statement>,
+    },
 }
 
 #[derive(Clone, Debug)]

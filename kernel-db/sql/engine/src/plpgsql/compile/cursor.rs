@@ -15,7 +15,11 @@ use kernel_sql_types::quote::plain_literal;
 
 impl Compiler<'_> {
     /// Returns the variable with its first value, which is its name.
-    pub(super) fn declare_cursor(&mut self, name: &str, cursor: &BoundCursor) -> Result<(Place, Option<Value1>)> {
+    pub(super) fn declare_cursor(
+        &mut self,
+        name: &str,
+        cursor: &BoundCursor,
+    ) -> Result<(Place, Option<Value1>)> {
         self.scopes.push(Some(name.to_owned()));
         let mut parameters = Vec::new();
         for (name, of) in &cursor.parameters {
@@ -31,7 +35,10 @@ impl Compiler<'_> {
         self.scopes.pop();
         let slot = self.scopes.declare(name, DataType::Text, false)?;
         self.scopes.bound_cursors.insert(slot, declared);
-        let literal = Fragment { text: plain_literal(name), at: cursor.query.at };
+        let literal = Fragment {
+            text: plain_literal(name),
+            at: cursor.query.at,
+        };
         let value = self.value(&literal, DataType::Text)?;
         Ok((self.place(slot, DataType::Text), Some(value)))
     }
@@ -39,36 +46,65 @@ impl Compiler<'_> {
     pub(super) fn cursor(&mut self, name: &Name, action: &CursorAction) -> Result<Code> {
         let shown = name.join(".");
         let slot = match self.scopes.resolve(name) {
-            Some((Variable::Scalar(slot), _)) if self.scopes.slots[slot].data_type == DataType::Text => slot,
+            Some((Variable::Scalar(slot), _))
+                if self.scopes.slots[slot].data_type == DataType::Text =>
+            {
+                slot
+            }
             Some(_) => {
                 let message = format!("variable \"{shown}\" must be of type cursor or refcursor");
                 return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
             }
-            None => return Err(Error::syntax(format!("\"{shown}\" is not a known variable"))),
+            None => {
+                return Err(Error::syntax(format!(
+                    "\"{shown}\" is not a known variable"
+                )));
+            }
         };
         let code = match action {
-            CursorAction::OpenBound(arguments) => CursorCode::Open(self.open_bound(&shown, slot, arguments)?),
+            CursorAction::OpenBound(arguments) => {
+                CursorCode::Open(self.open_bound(&shown, slot, arguments)?)
+            }
             CursorAction::Open { .. } if self.scopes.bound_cursors.contains_key(&slot) => {
-                return Err(Error::syntax(format!("cursor \"{shown}\" has a query already")));
+                return Err(Error::syntax(format!(
+                    "cursor \"{shown}\" has a query already"
+                )));
             }
             CursorAction::Open { query, scrolls } => CursorCode::Open(OpenCode {
                 arguments: Vec::new(),
                 query: self.cursor_source(query)?,
                 scrolls: *scrolls,
             }),
-            CursorAction::Fetch { motion, count, targets } => CursorCode::Fetch {
+            CursorAction::Fetch {
+                motion,
+                count,
+                targets,
+            } => CursorCode::Fetch {
                 motion: *motion,
                 count: self.value(count, DataType::Int8)?,
-                targets: targets.as_ref().map(|all| self.row_targets(all)).transpose()?,
+                targets: targets
+                    .as_ref()
+                    .map(|all| self.row_targets(all))
+                    .transpose()?,
             },
             CursorAction::Close => CursorCode::Close,
-            CursorAction::Loop { label, record, arguments, body } => {
+            CursorAction::Loop {
+                label,
+                record,
+                arguments,
+                body,
+            } => {
                 let open = self.open_bound(&shown, slot, arguments)?;
                 self.scopes.push(label.clone());
                 let record = Variable::Record(self.scopes.declare_record(record)?);
                 let (target, body) = self.loop_body(label, body)?;
                 self.scopes.pop();
-                CursorCode::Loop { open, record, target, body }
+                CursorCode::Loop {
+                    open,
+                    record,
+                    target,
+                    body,
+                }
             }
         };
         Ok(Code::Cursor(slot, Box::new(code)))
@@ -78,7 +114,9 @@ impl Compiler<'_> {
         match query {
             CursorQuery::Dynamic(execute) => Ok(CursorSource::Dynamic(self.execute_code(execute)?)),
             CursorQuery::Static(query) => match self.prepare(query)? {
-                query if query.returns_rows() && query.kind != Kind::Do => Ok(CursorSource::Static(Box::new(query))),
+                query if query.returns_rows() && query.kind != Kind::Do => {
+                    Ok(CursorSource::Static(Box::new(query)))
+                }
                 _ => {
                     let message = "cannot open this command as a cursor";
                     Err(Error::new(sqlstate::INVALID_CURSOR_DEFINITION, message))
@@ -87,7 +125,12 @@ impl Compiler<'_> {
         }
     }
 
-    fn open_bound(&mut self, name: &str, slot: usize, given: &[CursorArgument]) -> Result<OpenCode> {
+    fn open_bound(
+        &mut self,
+        name: &str,
+        slot: usize,
+        given: &[CursorArgument],
+    ) -> Result<OpenCode> {
         let wrong = |problem: &str| Error::syntax(format!("cursor \"{name}\" {problem}"));
         let cursor = self.scopes.bound_cursors.get(&slot).cloned();
         let cursor = cursor.ok_or_else(|| wrong("has no query"))?;
@@ -96,15 +139,22 @@ impl Compiler<'_> {
         }
         let mut arguments = Vec::new();
         for (position, (parameter, slot)) in cursor.parameters.iter().enumerate() {
-            let named = given.iter().find(|(name, _)| name.as_ref() == Some(parameter));
+            let named = given
+                .iter()
+                .find(|(name, _)| name.as_ref() == Some(parameter));
             let found = named.or(given.get(position).filter(|(name, _)| name.is_none()));
-            let (_, value) = found.ok_or_else(|| wrong(&format!("needs the argument \"{parameter}\"")))?;
+            let (_, value) =
+                found.ok_or_else(|| wrong(&format!("needs the argument \"{parameter}\"")))?;
             let data_type = self.scopes.slots[*slot].data_type;
             arguments.push((self.place(*slot, data_type), self.value(value, data_type)?));
         }
         let levels = std::mem::replace(&mut self.scopes.levels, cursor.levels);
         let query = self.cursor_source(&CursorQuery::Static(cursor.query));
         self.scopes.levels = levels;
-        Ok(OpenCode { arguments, query: query?, scrolls: cursor.scrolls })
+        Ok(OpenCode {
+            arguments,
+            query: query?,
+            scrolls: cursor.scrolls,
+        })
     }
 }

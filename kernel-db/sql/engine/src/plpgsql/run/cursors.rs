@@ -37,12 +37,18 @@ impl Cursors {
 
     fn index(&self, name: &Value) -> Result<usize> {
         let Some(name) = name.as_str() else {
-            return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "cursor variable is null"));
+            return Err(Error::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "cursor variable is null",
+            ));
         };
         let found = self.open.iter().position(|cursor| cursor.name == name);
         found.ok_or_else(|| {
-            Error::new(sqlstate::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
-                .hint("a function can use only the cursors that it has opened in this call")
+            Error::new(
+                sqlstate::INVALID_CURSOR_NAME,
+                format!("cursor \"{name}\" does not exist"),
+            )
+            .hint("a function can use only the cursors that it has opened in this call")
         })
     }
 }
@@ -61,8 +67,10 @@ impl Cursor {
         let is_backward = to <= from && from > 0 || motion == Motion::Absolute && count < 0;
         if is_backward && !self.scrolls {
             let message = "cursor can only scan forward";
-            return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .hint("Declare it with SCROLL option to enable backward scan."));
+            return Err(
+                Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                    .hint("Declare it with SCROLL option to enable backward scan."),
+            );
         }
         self.position = to.clamp(0, last + 1);
         Ok(match motion {
@@ -82,10 +90,19 @@ impl Cursor {
 
 impl Run<'_> {
     /// `slot` holds the cursor's name.
-    pub(super) fn cursor(&mut self, ctx: &mut ExecCtx<'_>, slot: usize, code: &CursorCode) -> Result<Flow> {
+    pub(super) fn cursor(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        slot: usize,
+        code: &CursorCode,
+    ) -> Result<Flow> {
         match code {
             CursorCode::Open(open) => self.open(ctx, slot, open)?,
-            CursorCode::Fetch { motion, count, targets } => {
+            CursorCode::Fetch {
+                motion,
+                count,
+                targets,
+            } => {
                 let count = self.value(ctx, count)?.as_int().ok_or_else(|| {
                     let message = "relative or absolute cursor position is null";
                     Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message)
@@ -98,7 +115,12 @@ impl Run<'_> {
                 self.set_found(self.row_count > 0);
             }
             CursorCode::Close => self.close(slot)?,
-            CursorCode::Loop { open, record, target, body } => {
+            CursorCode::Loop {
+                open,
+                record,
+                target,
+                body,
+            } => {
                 self.open(ctx, slot, open)?;
                 let flow = self.for_cursor(ctx, slot, *record, *target, body)?;
                 return self.close(slot).map(|()| flow);
@@ -118,9 +140,10 @@ impl Run<'_> {
             self.store(ctx, place, value)?;
         }
         let (columns, rows) = match &code.query {
-            CursorSource::Static(query) => {
-                (query.columns.clone(), query.run_first(usize::MAX, ctx, &self.frame)?)
-            }
+            CursorSource::Static(query) => (
+                query.columns.clone(),
+                query.run_first(usize::MAX, ctx, &self.frame)?,
+            ),
             CursorSource::Dynamic(command) => {
                 let Executed { columns, rows } = self.run_command(ctx, command)?;
                 let message = "cannot open this command as a cursor";
@@ -133,7 +156,14 @@ impl Run<'_> {
         let name = self.frame[slot].as_str().map(String::from);
         let name = name.unwrap_or_else(|| format!("<unnamed portal {number}>"));
         self.frame[slot] = Value::text(&*name);
-        self.cursors.open.push(Cursor { name, number, columns, rows, position: 0, scrolls: code.scrolls });
+        self.cursors.open.push(Cursor {
+            name,
+            number,
+            columns,
+            rows,
+            position: 0,
+            scrolls: code.scrolls,
+        });
         Ok(())
     }
 
@@ -143,7 +173,12 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn store_current(&mut self, ctx: &mut ExecCtx<'_>, index: usize, targets: &[Variable]) -> Result<()> {
+    fn store_current(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        index: usize,
+        targets: &[Variable],
+    ) -> Result<()> {
         let cursor = &mut self.cursors.open[index];
         let mut row = cursor.row();
         let columns = cursor.columns.clone();
@@ -152,7 +187,14 @@ impl Run<'_> {
     }
 
     /// The body may move the cursor too.
-    fn for_cursor(&mut self, ctx: &mut ExecCtx<'_>, slot: usize, record: Variable, target: Target, body: &[Code]) -> Result<Flow> {
+    fn for_cursor(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        slot: usize,
+        record: Variable,
+        target: Target,
+        body: &[Code],
+    ) -> Result<Flow> {
         let mut found = false;
         let flow = loop {
             let index = self.cursors.index(&self.frame[slot])?;

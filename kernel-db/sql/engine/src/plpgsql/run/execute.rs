@@ -100,14 +100,22 @@ impl<'p> Run<'p> {
         Ok(Flow::Next)
     }
 
-    pub(super) fn places(&mut self, targets: &[Variable], columns: &[Column]) -> Result<Vec<Place>> {
+    pub(super) fn places(
+        &mut self,
+        targets: &[Variable],
+        columns: &[Column],
+    ) -> Result<Vec<Place>> {
         let places = self.compiler()?.places(targets, columns)?;
         self.extend_frame()?;
         Ok(places)
     }
 
     /// Runs the statements of the command. Each is planned after the one before it has run.
-    pub(super) fn run_command(&mut self, ctx: &mut ExecCtx<'_>, code: &ExecuteCode) -> Result<Executed> {
+    pub(super) fn run_command(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        code: &ExecuteCode,
+    ) -> Result<Executed> {
         let command = text::to_text(&code.command.eval(ctx, &self.frame)?);
         let command = command.ok_or_else(|| {
             Error::new(

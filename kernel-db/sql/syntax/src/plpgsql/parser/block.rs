@@ -1,7 +1,7 @@
 //! Blocks: labels, declarations, bodies, exception handlers.
 
-use super::super::ast::{Fragment, 
-    Block, Condition, Declaration, DeclarationKind, Handler, Statement, TypeName,
+use super::super::ast::{
+    Block, Condition, Declaration, DeclarationKind, Fragment, Handler, Statement, TypeName,
 };
 use super::super::conditions;
 use super::Parser;

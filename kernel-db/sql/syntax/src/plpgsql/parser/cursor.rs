@@ -27,9 +27,8 @@ impl Parser<'_> {
             self.next = first;
             return Ok(None);
         }
-        let parameters = self.enclosed_list(|parser| {
-            Ok((parser.identifier()?, parser.type_name(&[",", ")"])?))
-        })?;
+        let parameters = self
+            .enclosed_list(|parser| Ok((parser.identifier()?, parser.type_name(&[",", ")"])?)))?;
         if !self.eat_word("is") {
             self.expect_word("for")?;
         }
@@ -37,7 +36,11 @@ impl Parser<'_> {
         self.advance();
         self.bound_cursors.push(name.to_owned());
         self.is_dynamic = true;
-        Ok(Some(BoundCursor { parameters, query, scrolls }))
+        Ok(Some(BoundCursor {
+            parameters,
+            query,
+            scrolls,
+        }))
     }
 
     fn scrolls(&mut self) -> bool {
@@ -115,12 +118,27 @@ impl Parser<'_> {
             self.expect_word("into")?;
             targets = Some(self.destination()?.targets);
         }
-        Ok((cursor, CursorAction::Fetch { motion, count, targets }))
+        Ok((
+            cursor,
+            CursorAction::Fetch {
+                motion,
+                count,
+                targets,
+            },
+        ))
     }
 
     fn direction(&mut self) -> Result<(Motion, Fragment)> {
         let at = self.peek().start;
-        let fixed = |motion, count: i64| Ok((motion, Fragment { text: count.to_string(), at }));
+        let fixed = |motion, count: i64| {
+            Ok((
+                motion,
+                Fragment {
+                    text: count.to_string(),
+                    at,
+                },
+            ))
+        };
         if let Some((_, motion, count)) = FIXED.iter().find(|(word, ..)| self.eat_word(word)) {
             return fixed(*motion, *count);
         }
@@ -140,7 +158,9 @@ impl Parser<'_> {
         match named.map_or(Motion::Forward, |(_, motion)| *motion) {
             Motion::Forward if self.at_any_word(&BEFORE_CURSOR) => fixed(Motion::Relative, 1),
             Motion::Backward if self.at_any_word(&BEFORE_CURSOR) => fixed(Motion::Relative, -1),
-            motion @ (Motion::Forward | Motion::Backward) if self.eat_word("all") => fixed(motion, i64::MAX),
+            motion @ (Motion::Forward | Motion::Backward) if self.eat_word("all") => {
+                fixed(motion, i64::MAX)
+            }
             motion => Ok((motion, self.fragment(&BEFORE_CURSOR)?)),
         }
     }
@@ -153,7 +173,11 @@ impl Parser<'_> {
     }
 
     /// What follows `FOR targets IN`.
-    pub(super) fn for_cursor(&mut self, label: Option<String>, targets: &[Name]) -> Result<StatementKind> {
+    pub(super) fn for_cursor(
+        &mut self,
+        label: Option<String>,
+        targets: &[Name],
+    ) -> Result<StatementKind> {
         let names = targets.concat();
         let [record] = &names[..] else {
             let message = "cursor FOR loop must have only one target variable";
