@@ -421,7 +421,13 @@ pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -
             let inputs = args.iter().filter(|a| a.mode != Some(ast::ArgMode::Out));
             inputs.map(|a| a.data_type.clone()).collect::<Vec<_>>()
         });
-        let found = find_overload(&change.catalog, schema.as_deref(), &name, inputs.as_deref());
+        let found = find_overload(
+            &change.catalog,
+            Kind::Function,
+            schema.as_deref(),
+            &name,
+            inputs.as_deref(),
+        );
         let found = found.and_then(|def| require_kind(&def, RoutineKind::Function).map(|()| def));
         let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
         drop_routine(change, found, drop.if_exists, cascade)?;

@@ -77,7 +77,7 @@ fn a_refusal_names_the_feature() {
             "CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; END",
             "BEGIN ATOMIC",
         ),
-        ("DROP ROUTINE f", "DROP ROUTINE"),
+        ("DROP RULE r ON t", "DROP RULE"),
         ("DO 'BEGIN CHECKPOINT; END'", "CHECKPOINT"),
         ("SHOW wal_level", "wal_level"),
     ] {

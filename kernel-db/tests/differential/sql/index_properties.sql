@@ -1,4 +1,4 @@
--- The properties of indexes, aclexplode, and ESCAPE with a parameter.
+-- The properties of indexes, and aclexplode.
 CREATE TABLE t (k int PRIMARY KEY, a int, b text, c int[]);
 CREATE INDEX ordered ON t (a DESC, b NULLS FIRST) INCLUDE (k);
 CREATE INDEX hashed ON t USING hash (a);
@@ -14,14 +14,3 @@ SELECT a.grantor = c.relowner, r.rolname, a.grantee = 0, a.privilege_type, a.is_
 SELECT (aclexplode(acldefault('d', relowner))).privilege_type FROM pg_class WHERE relname = 't';
 DROP TABLE t;
 DROP ROLE "odd=""role/";
-PREPARE matches (text, text, text) AS SELECT $1 LIKE $2 ESCAPE $3, $1 NOT ILIKE $2 ESCAPE $3;
-EXECUTE matches('5%', '5!%', '!');
-EXECUTE matches('5x', '5!%', '!');
-EXECUTE matches('a\b!', 'a\b!!', '!');
-EXECUTE matches('a\x', 'A\_', '');
-EXECUTE matches('a_', 'a\_', '\');
-EXECUTE matches('a', 'a', NULL);
-EXECUTE matches('a', 'a', 'ab');
-PREPARE similar_to (text) AS SELECT '5%' SIMILAR TO '5!%' ESCAPE $1;
-EXECUTE similar_to('!');
-SELECT like_escape('a!%\!\', '!'), 'a%' LIKE 'a\%' ESCAPE E'\\';

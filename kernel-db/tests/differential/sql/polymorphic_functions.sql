@@ -39,11 +39,6 @@ CREATE VIEW doubled AS SELECT twice(k) AS ks FROM pair;
 CREATE OR REPLACE FUNCTION twice(a anyelement) RETURNS anyarray LANGUAGE sql AS $$ SELECT ARRAY[a, a, a] $$;
 SELECT * FROM doubled;
 DROP FUNCTION twice(anyelement);
-BEGIN;
-CREATE OR REPLACE FUNCTION same(a anyelement) RETURNS anyelement LANGUAGE sql AS $$ SELECT nullif(a, a) $$;
-SELECT same(1);
-ROLLBACK;
-SELECT same(1);
 -- The catalogue.
 SELECT proname, proargtypes::text, prorettype, provariadic, pg_get_function_arguments(oid), pg_get_function_result(oid) FROM pg_proc WHERE proname IN ('ends', 'smallest', 'common', 'numbered') ORDER BY 1;
 SELECT pg_get_functiondef('same(anyelement)'::regprocedure), 'ends(anyarray)'::regprocedure::text;

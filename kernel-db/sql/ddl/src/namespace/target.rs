@@ -64,7 +64,7 @@ pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Ob
         }
         Kind::Type | Kind::Domain => find_type(&change.catalog, target.kind, schema, name),
         kind if kind.is_routine() => {
-            let def = find_overload(&change.catalog, schema, name, target.args.as_deref())?;
+            let def = find_overload(&change.catalog, kind, schema, name, target.args.as_deref())?;
             if !crate::function::is_named_by(&def, kind) {
                 return Err(wrong_kind(name, kind));
             }
@@ -83,9 +83,10 @@ pub(crate) fn owned_target(change: &mut Change<'_>, target: &Target) -> Result<O
     Ok(object)
 }
 
-/// The one function of this name, or the one with these input types.
+/// The one routine of this kind and name, or the one with these input types.
 pub(crate) fn find_overload(
     catalog: &Catalog,
+    kind: Kind,
     schema: Option<&str>,
     name: &str,
     args: Option<&[ast::DataType]>,
@@ -101,6 +102,8 @@ pub(crate) fn find_overload(
             def.options.is_procedure && def.args.iter().map(|arg| &arg.data_type).eq(&types)
         };
         overloads.retain(|def| def.arg_types() == types || lists_all(def));
+    } else if matches!(kind, Kind::Function | Kind::Procedure) {
+        overloads.retain(|def| crate::function::is_named_by(def, kind));
     }
     match overloads.as_slice() {
         [only] => Ok(Arc::clone(only)),

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use super::overload::{Overload, TEXT_ARRAY, f};
 use super::{Args, FnCtx, check_size};
 use kernel_base::error::{Error, Result};
-use kernel_sql_types::DataType::{Bool, Int4, Text};
+use kernel_sql_types::DataType::{Bool, Bytea, Int4, Text};
 use kernel_sql_types::letters::Mode;
 use kernel_sql_types::{Value, array};
 pub use matcher::Matcher;
@@ -36,7 +36,8 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("regexp_split_to_array", &[Text, Text, Text], TEXT_ARRAY, split_to_array).optional(1),
     f("substring", &[Text, Text], Text, |args, _| substring(args.text(0)?, args.text(1)?)),
     f("substring", &[Text, Text, Text], Text, |args, _| substring(args.text(0)?, &similar(&args[1..])?)),
-    f("like_escape", &[Text, Text], Text, like_escape),
+    f("like_escape", &[Text, Text], Text, |args, _| like_escape(args.text(0)?, args.text(1)?).map(Value::from)),
+    f("like_escape", &[Bytea, Bytea], Bytea, like_escape_bytes),
     f("similar_to_escape", &[Text, Text], Text, |args, _| similar(args).map(Value::from)).optional(1),
 ];
 
@@ -250,8 +251,8 @@ fn substring(text: &str, pattern: &str) -> Result<Value> {
 }
 
 /// A LIKE pattern with another escape character as one with the backslash.
-fn like_escape(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let mut given = args.text(1)?.chars();
+fn like_escape(original: &str, escape: &str) -> Result<String> {
+    let mut given = escape.chars();
     let escape = given.next();
     if given.next().is_some() {
         return Err(
@@ -261,7 +262,7 @@ fn like_escape(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     }
     let mut pattern = String::new();
     let mut is_escaped = false;
-    for letter in args.text(0)?.chars() {
+    for letter in original.chars() {
         let escapes = !is_escaped && Some(letter) == escape;
         match letter {
             _ if escapes => pattern.push('\\'),
@@ -270,7 +271,15 @@ fn like_escape(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         }
         is_escaped = escapes;
     }
-    Ok(pattern.into())
+    Ok(pattern)
+}
+
+fn like_escape_bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let letters = |bytes: &[u8]| String::from_iter(bytes.iter().copied().map(char::from));
+    let pattern = like_escape(&letters(args.bytes(0)?), &letters(args.bytes(1)?))?;
+    Ok(Value::Bytea(
+        pattern.chars().map(|letter| letter as u8).collect(),
+    ))
 }
 
 /// The arguments are a SIMILAR TO pattern and an optional escape character.

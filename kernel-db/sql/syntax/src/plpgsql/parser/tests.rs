@@ -22,7 +22,7 @@ fn declarations() {
         .iter()
         .filter_map(|d| match &d.kind {
             super::super::ast::DeclarationKind::Variable { of, .. } => Some(of),
-            super::super::ast::DeclarationKind::Alias(_) => None,
+            _ => None,
         })
         .collect();
     assert!(matches!(types[0], TypeName::Sql(f) if f.text == "int4"));
