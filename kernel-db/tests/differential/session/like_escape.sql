@@ -11,3 +11,4 @@ PREPARE similar_to (text) AS SELECT '5%' SIMILAR TO '5!%' ESCAPE $1;
 EXECUTE similar_to('!');
 SELECT like_escape('a!%\!\', '!'), 'a%' LIKE 'a\%' ESCAPE E'\\';
 SELECT like_escape('\x21ff5c'::bytea, '\x21'::bytea);
+SELECT 'a' LIKE 'a' ESCAPE 'ab';

@@ -370,7 +370,7 @@ impl Binder<'_> {
                     (first, None) => first,
                     _ => {
                         return Err(Error::new(
-                            sqlstate::INVALID_ESCAPE_CHARACTER,
+                            sqlstate::INVALID_ESCAPE_SEQUENCE,
                             "invalid escape string",
                         )
                         .hint("Escape string must be empty or one character."));

@@ -256,7 +256,7 @@ fn like_escape(original: &str, escape: &str) -> Result<String> {
     let escape = given.next();
     if given.next().is_some() {
         return Err(
-            Error::new(sqlstate::INVALID_ESCAPE_CHARACTER, "invalid escape string")
+            Error::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid escape string")
                 .hint("Escape string must be empty or one character."),
         );
     }
