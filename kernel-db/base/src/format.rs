@@ -37,6 +37,10 @@ pub enum Format {
     Procedures,
     /// `Index::is_exclusion` in the catalogue.
     ExclusionConstraints,
+    /// `Index::deferral` in the catalogue.
+    DeferrableKeys,
+    /// A column of type `regclass`.
+    RegclassColumns,
 }
 
 impl Format {
@@ -57,6 +61,8 @@ impl Format {
             Self::PolymorphicFunctions => 15,
             Self::Procedures => 15,
             Self::ExclusionConstraints => 15,
+            Self::DeferrableKeys => 15,
+            Self::RegclassColumns => 15,
         }
     }
 

@@ -27,6 +27,30 @@ pub fn stable_cast(to: DataType) -> Function {
     }
 }
 
+/// The name of [`current_name`], which no call can mean.
+pub const CURRENT_NAME: &str = "current name";
+
+/// Looks up the name of a `regclass` again, or the names in an array of them.
+pub fn current_name(of: DataType) -> Function {
+    Function {
+        name: CURRENT_NAME,
+        eval: |args, context| {
+            let oids = if context.ret == DataType::Regclass {
+                DataType::Oid
+            } else {
+                DataType::Oid.array()?
+            };
+            let session = Session {
+                catalog: context.catalog,
+                now: None,
+            };
+            let oids = cast_in(&args[0], oids, CastContext::Explicit, None)?;
+            cast_in(&oids, context.ret, CastContext::Explicit, Some(session))
+        },
+        ..stable_cast(of)
+    }
+}
+
 /// A cast to a string that prints intervals and bytes as under the default settings.
 pub fn default_output_cast(to: DataType) -> Function {
     Function {

@@ -45,7 +45,8 @@ pub mod trigram;
 mod uuids;
 
 pub use casts::{
-    READ_TIME, STABLE_CAST, char_code, default_output_cast, read_time, stable_cast, to_vector,
+    CURRENT_NAME, READ_TIME, STABLE_CAST, char_code, current_name, default_output_cast, read_time,
+    stable_cast, to_vector,
 };
 pub use json::{NAMED_RECORD, named_record};
 pub use misc::{WAIT_SECONDS_MAX, record_field, type_of};

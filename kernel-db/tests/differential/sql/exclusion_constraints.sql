@@ -32,5 +32,7 @@ INSERT INTO member VALUES (8, 'ANN', 1);
 ALTER TABLE member DROP team;
 INSERT INTO member VALUES (8, 'ANN');
 CREATE TABLE bad (a int[], EXCLUDE USING gin (a WITH =));
--- differs: not built: deferrable exclusion constraints
 CREATE TABLE later (a int, EXCLUDE (a WITH =) DEFERRABLE);
+INSERT INTO later VALUES (1), (2);
+UPDATE later SET a = a + 1;
+UPDATE later SET a = 1;

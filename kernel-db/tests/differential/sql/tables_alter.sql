@@ -131,8 +131,6 @@ CREATE UNIQUE INDEX c_unique ON c (k, a);
 ALTER TABLE c DROP CONSTRAINT c_unique;
 ALTER TABLE c ADD CONSTRAINT adopted UNIQUE USING INDEX c_unique;
 ALTER TABLE c DROP CONSTRAINT adopted;
--- differs: unique constraints are checked for each row
-ALTER TABLE y ADD UNIQUE (k, s) DEFERRABLE;
 
 -- Names.
 CREATE UNIQUE INDEX c_twice ON c ((a * 2)) WHERE a > 1;

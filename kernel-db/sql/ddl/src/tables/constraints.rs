@@ -21,7 +21,7 @@ use kernel_base::format::Format;
 use kernel_sql_engine::bind;
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::catalog::{
-    Catalog, CheckDef, Index, IndexColumn, IndexMethod, IndexState, Table,
+    Catalog, CheckDef, Deferral, Index, IndexColumn, IndexMethod, IndexState, Table,
 };
 use kernel_sql_syntax::ddl::tables::{
     ConstraintKind, ConstraintSpec, CreateIndex, KeySpec, Name, Removal,
@@ -74,8 +74,8 @@ pub(super) fn add_constraint(
     let not_valid = spec.not_valid && !target.is_new;
     match &spec.kind {
         ConstraintKind::Check(expr) => add_check(change, target, name, expr, not_valid),
-        ConstraintKind::Key(key) => add_key(change, target, name, key),
-        ConstraintKind::Exclusion(create) => add_exclusion(change, target, name, create),
+        ConstraintKind::Key(key) => add_key(change, target, name, key, spec.deferral),
+        ConstraintKind::Exclusion(create) => add_exclusion(change, target, spec, create),
         ConstraintKind::ForeignKey(key) => add_foreign_key(change, target, spec, key, not_valid),
     }
 }
@@ -115,9 +115,11 @@ pub(super) fn add_key(
     target: Target,
     name: Option<&str>,
     key: &KeySpec,
+    deferral: Deferral,
 ) -> Result<()> {
+    check_deferral(change, deferral)?;
     if let Some(index) = &key.using_index {
-        return adopt_index(change, target, name, index, key.primary);
+        return adopt_index(change, target, name, index, key.primary, deferral);
     }
     let table = change.definition(target.oid)?;
     let columns = key_columns(&table, &key.columns)?;
@@ -129,6 +131,7 @@ pub(super) fn add_key(
         include: key_columns(&table, &key.include)?,
         unique: true,
         is_constraint: true,
+        deferral,
         nulls_not_distinct: key.nulls_not_distinct,
         ..Index::default()
     };
@@ -143,12 +146,20 @@ pub(super) fn add_key(
     add_index(change, target, index, false)
 }
 
+fn check_deferral(change: &Change<'_>, deferral: Deferral) -> Result<()> {
+    if deferral.is_not_deferrable() {
+        return Ok(());
+    }
+    change.require_format(Format::DeferrableKeys, "a deferrable unique constraint")
+}
+
 fn add_exclusion(
     change: &mut Change<'_>,
     target: Target,
-    name: Option<&str>,
+    spec: &ConstraintSpec,
     create: &CreateIndex,
 ) -> Result<()> {
+    check_deferral(change, spec.deferral)?;
     change.require_format(Format::ExclusionConstraints, "an exclusion constraint")?;
     if create.method == IndexMethod::Gin {
         let message = "access method \"gin\" does not support exclusion constraints";
@@ -159,9 +170,10 @@ fn add_exclusion(
         unique: true,
         is_constraint: true,
         is_exclusion: true,
+        deferral: spec.deferral,
         ..declared_index(change, &table, create)?
     };
-    index.name = match name {
+    index.name = match &spec.name {
         Some(name) => checked_key_name(&change.catalog, &table, name)?,
         None => index_name(&change.catalog, &table, &index)?,
     };
@@ -209,6 +221,7 @@ fn adopt_index(
     name: Option<&str>,
     old: &str,
     primary: bool,
+    deferral: Deferral,
 ) -> Result<()> {
     if target.is_new {
         return Err(Error::new(
@@ -248,9 +261,16 @@ fn adopt_index(
         change.tell(message);
     }
     if !primary {
+        let referring = keys_referring_to(change, &table, |key| key.parent_index == index.id)?;
+        if !deferral.is_not_deferrable() && !referring.is_empty() {
+            return Err(Error::unsupported(
+                "deferring an index that a foreign key refers to",
+            ));
+        }
         return change.revise(target.oid, |table| {
             let index = &mut table.indexes[position];
             (index.name, index.is_constraint) = (name.to_string(), true);
+            index.deferral = deferral;
         });
     }
     change.revise(target.oid, |table| table.indexes.remove(position))?;

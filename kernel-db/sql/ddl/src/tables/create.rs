@@ -14,6 +14,7 @@ use super::storage::set_options;
 use super::{Target, complete, is_temporary};
 use crate::Change;
 use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::Deferral;
 use kernel_sql_engine::catalog::{AclKind, Table};
 use kernel_sql_syntax::ddl::tables::{
     ConstraintKind, ConstraintSpec, CreateTable, Element, KeySpec,
@@ -94,8 +95,8 @@ fn create_from_elements(
     for check in of_kind(|kind| matches!(kind, ConstraintKind::Check(_))) {
         add_constraint(change, target, check)?;
     }
-    for (name, key) in distinct_keys(&constraints) {
-        add_key(change, target, name, key)?;
+    for (name, key, deferral) in distinct_keys(&constraints) {
+        add_key(change, target, name, key, deferral)?;
     }
     for exclusion in of_kind(|kind| matches!(kind, ConstraintKind::Exclusion(_))) {
         add_constraint(change, target, exclusion)?;
@@ -109,25 +110,28 @@ fn create_from_elements(
     Ok(())
 }
 
+type NamedKey<'s> = (Option<&'s str>, &'s KeySpec, Deferral);
+
 /// The keys among `constraints` with their names, the primary key first. As in PostgreSQL, a
 /// unique constraint that repeats an earlier key only lends it its name.
-fn distinct_keys<'s>(constraints: &[&'s ConstraintSpec]) -> Vec<(Option<&'s str>, &'s KeySpec)> {
+fn distinct_keys<'s>(constraints: &[&'s ConstraintSpec]) -> Vec<NamedKey<'s>> {
     let key = |spec: &&'s ConstraintSpec| match &spec.kind {
-        ConstraintKind::Key(key) => Some((spec.name.as_deref(), key)),
+        ConstraintKind::Key(key) => Some((spec.name.as_deref(), key, spec.deferral)),
         _ => None,
     };
     let mut all: Vec<_> = constraints.iter().filter_map(key).collect();
-    all.sort_by_key(|(_, key)| !key.primary);
-    let mut distinct: Vec<(Option<&str>, &KeySpec)> = Vec::new();
-    for (name, key) in all {
-        let repeats = |other: &KeySpec| {
+    all.sort_by_key(|(_, key, _)| !key.primary);
+    let mut distinct: Vec<NamedKey<'s>> = Vec::new();
+    for (name, key, deferral) in all {
+        let repeats = |(_, other, other_deferral): &NamedKey<'s>| {
             !key.primary
                 && (&key.columns, &key.include) == (&other.columns, &other.include)
                 && key.nulls_not_distinct == other.nulls_not_distinct
+                && deferral == *other_deferral
         };
-        match distinct.iter_mut().find(|(_, other)| repeats(other)) {
-            Some((earlier, _)) => *earlier = earlier.or(name),
-            None => distinct.push((name, key)),
+        match distinct.iter_mut().find(|other| repeats(other)) {
+            Some((earlier, ..)) => *earlier = earlier.or(name),
+            None => distinct.push((name, key, deferral)),
         }
     }
     distinct

@@ -2,7 +2,7 @@
 
 use sqlparser::ast::{self, SetExpr};
 
-use super::columns::{add_row_id, check_storable, push_column};
+use super::columns::{add_row_id, check_column_type, push_column};
 use super::create::create_table;
 use crate::Change;
 use kernel_base::error::{Error, Result};
@@ -36,7 +36,7 @@ pub(super) fn create_from_query(
                     .hint("cast the row to its table's type"),
             );
         }
-        check_storable(&def)?;
+        check_column_type(change, &def)?;
         def.max_len = match origin {
             Some(origin) => column.data_type.modifier_of(origin.type_modifier),
             None => cast_modifier(query, i),

@@ -65,8 +65,14 @@ fn referenced_key(parent: &Table, names: &[String]) -> Result<(Vec<usize>, u16)>
             && matches(&key)
     };
     let primary = matches(&parent.primary_key).then_some(0);
-    match primary.or_else(|| parent.indexes.iter().find(fits).map(|index| index.id)) {
+    let mut fitting = parent.indexes.iter().filter(fits);
+    let immediate = fitting.clone().find(|index| !index.is_deferrable());
+    match primary.or(immediate.map(|index| index.id)) {
         Some(id) => Ok((columns, id)),
+        None if fitting.next().is_some() => Err(Error::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("cannot use a deferrable unique constraint for referenced table \"{name}\""),
+        )),
         None => invalid(format!(
             "there is no unique constraint matching given keys for referenced table \"{name}\""
         )),
@@ -330,7 +336,14 @@ pub(super) fn set_constraints(
                 Constraint::ForeignKey(i)
                     if table.foreign_keys[i].deferral != Deferral::NotDeferrable =>
                 {
-                    ids.push((table.meta.oid, table.foreign_keys[i].id));
+                    let id = (table.meta.oid, table.foreign_keys[i].id);
+                    ids.push(exec::ConstraintId::ForeignKey(id));
+                }
+                Constraint::Unique(i) if table.indexes[i].is_deferrable() => {
+                    ids.push(exec::ConstraintId::Unique {
+                        table: table.meta.oid,
+                        index: table.indexes[i].id,
+                    });
                 }
                 _ if deferred => {
                     let message = format!("constraint \"{}\" is not deferrable", name.name);

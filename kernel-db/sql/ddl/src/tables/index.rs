@@ -32,7 +32,9 @@ pub(super) fn check_key_count(count: usize) -> Result<()> {
 }
 
 pub(super) fn check_ordered(data_type: DataType) -> Result<()> {
-    if data_type.is_ordered() && data_type.is_storable() {
+    if data_type.is_ordered()
+        && (data_type.is_storable() || data_type.scalar() == DataType::Regclass)
+    {
         return Ok(());
     }
     let message =

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast;
 
-use super::columns::{check_storable, check_values};
+use super::columns::{check_column_type, check_values};
 use super::foreign_keys::{checked_link, keys_referring_to, validate_foreign_key};
 use super::index::{check_key, check_ordered};
 use super::sequence::{self, identity_sequence, identity_type};
@@ -121,7 +121,7 @@ pub(super) fn retype_columns(
         must_rewrite |= typed.domain.is_some() && typed.domain != column.domain;
         (column.data_type, column.max_len, column.domain) =
             (typed.data_type, typed.max_len, typed.domain);
-        check_storable(column)?;
+        check_column_type(change, column)?;
         values[position] = conversion(change, &old, column, using.as_ref())?;
         must_rewrite |= !keeps_value(&values[position], &old, position);
         check_retypable(change, &old, position)?;

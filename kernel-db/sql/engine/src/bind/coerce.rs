@@ -4,6 +4,7 @@
 use sqlparser::ast;
 use sqlparser::tokenizer::Span;
 
+use super::stored_names::without_current_name;
 use super::{Binder, Typed};
 use crate::cast::{self, CastContext, Session, can_cast};
 use crate::catalog::ColumnDef;
@@ -307,8 +308,8 @@ impl Binder<'_> {
         let (left, right) = self.comparable(op.symbol(), left, right)?;
         Ok(Expr::Compare {
             op,
-            left: Box::new(left),
-            right: Box::new(right),
+            left: Box::new(without_current_name(left)),
+            right: Box::new(without_current_name(right)),
         })
     }
 }
@@ -404,6 +405,11 @@ pub fn cast_target(expr: &Expr) -> Option<DataType> {
 
 /// A cast. That of a constant is evaluated at once, unless it depends on the session.
 pub fn cast_expr(expr: Expr, to: DataType, explicit: bool, max_len: Option<u32>) -> Result<Expr> {
+    let expr = if to == DataType::Oid {
+        without_current_name(expr)
+    } else {
+        expr
+    };
     let context = if explicit {
         CastContext::Explicit
     } else {

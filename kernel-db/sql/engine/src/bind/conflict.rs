@@ -26,6 +26,7 @@ impl Binder<'_> {
                 vec![constraint(table, &object_name(name)?.1)?]
             }
         };
+        check_arbiters(table, &targets)?;
         let action = match &on.action {
             ast::OnConflictAction::DoNothing => ConflictAction::Nothing,
             ast::OnConflictAction::DoUpdate(update) => {
@@ -121,6 +122,21 @@ impl Binder<'_> {
         }
         Ok(targets)
     }
+}
+
+/// Without a target, every unique index is an arbiter.
+fn check_arbiters(table: &Table, targets: &[ConflictTarget]) -> Result<()> {
+    let is_arbiter = |at: usize| targets.is_empty() || targets.contains(&ConflictTarget::Index(at));
+    let mut indexes = table.indexes.iter().enumerate();
+    if !indexes.any(|(at, index)| index.is_deferrable() && is_arbiter(at)) {
+        return Ok(());
+    }
+    let message = "ON CONFLICT does not support deferrable unique constraints/exclusion \
+                   constraints as arbiters";
+    Err(Error::new(
+        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+        message,
+    ))
 }
 
 fn constraint(table: &Table, name: &str) -> Result<ConflictTarget> {

@@ -6,6 +6,7 @@ use super::aggregate::has_aggregate;
 use super::call::{Call, call_name};
 use super::rows::unnested;
 use super::select::{Selected, ordinal};
+use super::stored_names::{has_current_name, without_current_name};
 use super::{Binder, Typed};
 use crate::DataType;
 use crate::plan::{Expr, GroupingSet};
@@ -197,7 +198,8 @@ impl Binder<'_> {
             }
             let (key, entry) = self.group_key(e, keys.selected)?;
             check_key(&key)?;
-            indexes.push(keys.index_of(key, entry));
+            let entry = entry.filter(|_| !has_current_name(&key));
+            indexes.push(keys.index_of(without_current_name(key), entry));
         }
         Ok(indexes)
     }
@@ -244,7 +246,7 @@ impl Binder<'_> {
         let mut args = Vec::with_capacity(call.args.len());
         for arg in &call.args {
             let bound = self.expr(arg)?;
-            args.push(self.settle(bound)?.expr);
+            args.push(without_current_name(self.settle(bound)?.expr));
         }
         if args.iter().any(|arg| matches!(arg, Expr::Outer { .. })) {
             return Err(Error::unsupported("GROUPING of an outer query's column"));

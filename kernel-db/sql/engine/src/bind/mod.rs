@@ -55,6 +55,7 @@ mod session;
 mod set_call;
 mod set_function;
 pub mod stored;
+mod stored_names;
 mod subquery;
 mod system;
 mod system_columns;

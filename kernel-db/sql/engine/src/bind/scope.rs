@@ -6,6 +6,7 @@ use sqlparser::ast;
 
 use super::record_fields::expanded_record;
 use super::rows::{with_names, with_names_unless};
+use super::stored_names::with_current_name;
 use super::{Binder, Typed};
 use crate::functions::set::Columns;
 use crate::plan::Expr;
@@ -193,22 +194,32 @@ impl Binder<'_> {
         } else {
             Expr::Outer { depth, column }
         };
-        Typed::new(expr, data_type)
+        Typed::new(with_current_name(expr, data_type), data_type)
+    }
+
+    fn slot_type(&self, slot: usize) -> DataType {
+        let declared = self.params.get(slot).copied().flatten();
+        declared.unwrap_or(DataType::Unknown)
+    }
+
+    /// A field of a record variable.
+    fn record_field(&self, slot: usize) -> Typed {
+        let data_type = self.slot_type(slot);
+        Typed::new(with_current_name(Expr::Param(slot), data_type), data_type)
     }
 
     /// A variable of the procedure.
     fn variable(&self, name: &str) -> Option<Typed> {
         Some(match self.names.get(name)? {
-            Name::Slot(slot) => {
-                let data_type = self.params.get(*slot).copied().flatten();
-                Typed::new(Expr::Param(*slot), data_type.unwrap_or(DataType::Unknown))
-            }
+            // A field of a trigger's OLD is a stored value.
+            Name::Slot(slot) if name.contains('.') => self.record_field(*slot),
+            Name::Slot(slot) => Typed::new(Expr::Param(*slot), self.slot_type(*slot)),
             Name::Transition(..) => return None,
             Name::Row(slots) if slots.is_empty() => {
                 Typed::new(Expr::Const(Value::Null), DataType::Record)
             }
             Name::Row(slots) => {
-                let fields = slots.iter().map(|slot| Expr::Param(*slot));
+                let fields = slots.iter().map(|slot| self.record_field(*slot).expr);
                 let may_be_null = match self.names.get(&format!("{name}.{IS_ROW}")) {
                     Some(Name::Slot(slot)) => Expr::IsBool {
                         expr: Box::new(Expr::Param(*slot)),
@@ -217,9 +228,7 @@ impl Binder<'_> {
                     },
                     _ => Expr::Const(Value::Bool(false)),
                 };
-                let types = slots
-                    .iter()
-                    .map(|slot| self.params[*slot].unwrap_or(DataType::Unknown));
+                let types = slots.iter().map(|slot| self.slot_type(*slot));
                 let columns = self
                     .field_names(name, slots)
                     .into_iter()

@@ -9,7 +9,7 @@ use super::arena::Pooled;
 use super::eval::eval;
 use super::truth::truth;
 use super::violations::UniqueKey;
-use super::{ExecCtx, Frame, keys};
+use super::{ExecCtx, Frame, deferrable_keys, keys};
 use crate::Value;
 use crate::catalog::Index;
 use crate::codec::{self, key};
@@ -203,7 +203,8 @@ fn reach(rules: &RowRules, index: &Index, ctx: &mut ExecCtx<'_>) -> Result<()> {
     }
 }
 
-/// The stored row that has the same values as `row` in a unique index.
+/// The stored row that has the same values as `row` in a unique index. A deferrable index has none:
+/// it is checked later.
 pub(super) fn rival_row(
     rules: &RowRules,
     index: &Index,
@@ -216,6 +217,9 @@ pub(super) fn rival_row(
     let Some((key, value)) = entry.rival(ctx.store)? else {
         return Ok(None);
     };
+    if index.is_deferrable() {
+        return deferrable_keys::note(rules, index, &entry, row, ctx).map(|()| None);
+    }
     let row_key = keys::row_key_of_entry(rules.table.id, &key, &value)?;
     let slot = keys::slot_of_key(&rules.table, &row_key);
     let row = ctx.store.get_to_write(&row_key, slot)?;
@@ -346,18 +350,8 @@ pub(super) fn replace(
     }
     reach(rules, index, ctx)?;
     if before.as_ref().map(Entry::prefix) != after.as_ref().map(Entry::prefix) {
-        if let Some(after) = &after
-            && let Some((key, value)) = after.rival(ctx.store)?
-        {
-            let row_key = keys::row_key_of_entry(rules.table.id, &key, &value)?;
-            let slot = keys::slot_of_key(&rules.table, &row_key);
-            if ctx.store.has(Property::HasRead(&key, after.slot))
-                || ctx.store.has(Property::HasRead(&row_key, slot))
-            {
-                let rival = ctx.store.get_to_write(&row_key, slot)?;
-                rival.map_or(Ok(()), |rival| check_rival_unread(rules, &rival, ctx))?;
-            }
-            return Err(unique_key(rules, index, new, ctx)?.already_exists());
+        if let Some(after) = &after {
+            claim(rules, index, after, new, ctx)?;
         }
         if let Some(before) = &before {
             before.hold(ctx.store)?;
@@ -367,6 +361,31 @@ pub(super) fn replace(
         ctx.write(&before.key, before.slot, RowWrite::Delete)?;
     }
     after.map_or(Ok(()), |after| after.put(ctx))
+}
+
+/// Locks the values of the new `entry` of an updated row. 23505 if they are taken.
+fn claim(
+    rules: &RowRules,
+    index: &Index,
+    entry: &Entry,
+    row: &[Value],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let Some((key, value)) = entry.rival(ctx.store)? else {
+        return Ok(());
+    };
+    if index.is_deferrable() {
+        return deferrable_keys::note(rules, index, entry, row, ctx);
+    }
+    let row_key = keys::row_key_of_entry(rules.table.id, &key, &value)?;
+    let slot = keys::slot_of_key(&rules.table, &row_key);
+    if ctx.store.has(Property::HasRead(&key, entry.slot))
+        || ctx.store.has(Property::HasRead(&row_key, slot))
+    {
+        let rival = ctx.store.get_to_write(&row_key, slot)?;
+        rival.map_or(Ok(()), |rival| check_rival_unread(rules, &rival, ctx))?;
+    }
+    Err(unique_key(rules, index, row, ctx)?.already_exists())
 }
 
 /// Deletes the entries that only `old` has, and writes those that only `new` has. It does not check

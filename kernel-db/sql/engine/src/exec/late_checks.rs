@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::entries::{self, Entry};
 use super::writer::{conflict_of, duplicate};
 use super::{ExecCtx, keys};
+use crate::catalog::Index;
 use crate::plan::RowRules;
 use crate::{Value, codec};
 use kernel_base::error::{Error, Result};
@@ -53,6 +54,10 @@ impl LateChecks {
         key: &[u8],
         ctx: &mut ExecCtx<'_>,
     ) -> Result<bool> {
+        // A key that is taken need not fail the statement there.
+        if rules.table.indexes.iter().any(Index::is_deferrable) {
+            return Ok(false);
+        }
         if self.rows.len() >= ROWS_MAX || self.bytes >= BYTES_MAX {
             self.run(rules, ctx)?;
         }

@@ -15,10 +15,13 @@ mod checked_call;
 pub(super) mod compiled;
 pub mod cost;
 mod counters;
+mod deferrable_keys;
+mod deferred;
 mod effects;
 pub mod encoded;
 pub mod entries;
 pub mod eval;
+mod events;
 mod foreign_keys;
 pub mod group;
 mod hashed;
@@ -78,8 +81,8 @@ pub use crate::cluster::SystemTables;
 pub use backfill::{dropped_index, run as backfill};
 pub(crate) use checked_call::compile_function;
 pub use counters::rollback_to;
-pub use foreign_keys::Deferred;
-pub use foreign_keys::{orphans, set_constraints, validate_foreign_key};
+pub use deferred::{ConstraintId, Deferred, set_constraints};
+pub use foreign_keys::{orphans, validate_foreign_key};
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, StoreKind, TxnEnv};
@@ -129,7 +132,7 @@ pub struct ExecCtx<'a> {
     /// Of each CASE whose conditions are being evaluated.
     operands: Seldom<Value>,
     /// Writes that foreign keys must react to when their statement ends.
-    events: Seldom<foreign_keys::Event>,
+    events: Seldom<events::Event>,
     /// AFTER triggers that run when their statement ends.
     queued: Seldom<triggers::Queued>,
     pub answers: Option<Box<advisory::Answers>>,
@@ -380,7 +383,7 @@ fn with_events<'c, T>(
 fn end_events(ctx: &mut ExecCtx<'_>, (events, queued): (usize, usize), fires: bool) -> Result<()> {
     let fire = |ctx: &mut ExecCtx<'_>| {
         // PostgreSQL runs referential actions as triggers.
-        triggers::nested(None, ctx, |ctx| foreign_keys::fire(events, ctx))?;
+        triggers::nested(None, ctx, |ctx| events::fire(events, ctx))?;
         triggers::fire(queued, ctx)
     };
     let fired = if fires {
@@ -396,7 +399,7 @@ fn end_events(ctx: &mut ExecCtx<'_>, (events, queued): (usize, usize), fires: bo
 /// Ends an implicit transaction: runs its deferred checks, and writes its notifications.
 #[inline]
 pub fn before_commit(ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let checked = foreign_keys::check_deferred(ctx);
+    let checked = deferred::check_deferred(ctx);
     capture::finish(checked, ctx)?;
     notify::append(ctx)
 }

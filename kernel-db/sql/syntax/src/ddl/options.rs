@@ -39,6 +39,12 @@ pub enum Deferral {
     InitiallyDeferred,
 }
 
+impl Deferral {
+    pub fn is_not_deferrable(&self) -> bool {
+        *self == Self::NotDeferrable
+    }
+}
+
 /// The access method that an index was declared with. B-tree and hash indexes have the same
 /// ordered entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -376,6 +376,7 @@ impl<'a> Constraint<'a> {
     pub fn deferral(self) -> Deferral {
         match self.kind {
             ConstraintKind::Foreign(key) => key.deferral,
+            ConstraintKind::Key(Some(index)) => index.deferral,
             _ => Deferral::NotDeferrable,
         }
     }

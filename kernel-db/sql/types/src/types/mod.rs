@@ -341,7 +341,7 @@ impl DataType {
         !matches!(self.scalar(), DataType::Json | DataType::Void)
     }
 
-    /// Whether a table's column can have this type. A stored `regclass` would keep an old name.
+    /// Whether a value of this type can be stored as it is. A `regclass` would keep an old name.
     pub fn is_storable(self) -> bool {
         let scalar = self.scalar();
         !scalar.is_reg() && !matches!(scalar.category(), Category::Pseudo | Category::Unknown)

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::IndexMethod;
+use crate::catalog::{Deferral, IndexMethod};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IndexState {
@@ -66,6 +66,9 @@ pub struct Index {
     /// That constraint is an EXCLUDE constraint whose operators are all `=`. It works as a unique one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_exclusion: bool,
+    /// Until a deferrable constraint is checked, several entries may have the same values.
+    #[serde(skip_serializing_if = "Deferral::is_not_deferrable")]
+    pub deferral: Deferral,
     pub nulls_not_distinct: bool,
     /// SQL text of the WHERE clause of a partial index.
     pub predicate: Option<String>,
@@ -89,7 +92,11 @@ pub struct Index {
 }
 
 impl Index {
-    /// True if SQL calls the index unique. A foreign key or ON CONFLICT may then rely on it.
+    pub fn is_deferrable(&self) -> bool {
+        !self.deferral.is_not_deferrable()
+    }
+
+    /// True if SQL calls the index unique.
     pub fn is_declared_unique(&self) -> bool {
         self.unique && !self.is_exclusion
     }

@@ -1,8 +1,7 @@
 //! Enforcement of foreign keys.
 //!
-//! A write that affects a foreign key queues an [`Event`]. At the end of the statement [`fire`]
-//! runs the referential actions in rounds, which may queue more events, and then the checks. A
-//! deferred check waits in [`Deferred`] for SET CONSTRAINTS or the commit.
+//! A write that affects a foreign key queues a [`Reference`]. At the end of the statement, a
+//! [`Firing`] runs the referential actions, and then runs or defers the checks.
 //!
 //! Every check tests the same condition for one key: no child row has the key, or a parent row has
 //! it. So a check stays correct whatever the transaction did to the rows after queueing it.
@@ -13,7 +12,6 @@
 //! * A transaction that removes a parent key locks the row FOR UPDATE, and then reads the newest
 //!   child rows, including those that were committed after its snapshot.
 
-mod deferred;
 mod orphans;
 mod probe;
 
@@ -22,6 +20,7 @@ use std::mem::discriminant;
 use std::sync::Arc;
 
 use super::eval::eval;
+use super::events::Event;
 use super::write::WRITE_LOCK;
 use super::writer::{self, RowWriter};
 use super::{ExecCtx, Frame, keys, triggers, violations};
@@ -29,7 +28,6 @@ use crate::cast::{self, CastContext};
 use crate::catalog::{ReferentialAction, Table};
 use crate::plan::{Link, RowRules, Side};
 use crate::{Value, bind, codec, text};
-pub use deferred::{Deferred, check_deferred, set_constraints};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Property;
 pub use orphans::orphans;
@@ -39,7 +37,7 @@ use probe::Wanted;
 const BATCH_KEYS: usize = 4096;
 
 /// A write that one foreign key must react to.
-pub(super) struct Event {
+pub(super) struct Reference {
     link: Arc<Link>,
     key: Vec<Value>,
     cause: Cause,
@@ -53,11 +51,11 @@ enum Cause {
 }
 
 /// Keys of one foreign key to check, in the order of their events.
-struct Checks {
-    link: Arc<Link>,
+pub(super) struct Checks {
+    pub link: Arc<Link>,
     /// The keys were removed from the parent table. Otherwise they were written to the child.
-    removed: bool,
-    keys: Vec<Vec<Value>>,
+    pub removed: bool,
+    pub keys: Vec<Vec<Value>>,
 }
 
 fn key_of(side: &Side, row: &[Value]) -> Vec<Value> {
@@ -98,7 +96,8 @@ pub(super) fn note(
             && let Some(key) = constrained_key(link, new)
         {
             let (link, cause) = (Arc::clone(link), Cause::ChildWritten);
-            ctx.events.push(Event { link, key, cause });
+            ctx.events
+                .push(Event::Reference(Reference { link, key, cause }));
         }
     }
 }
@@ -119,46 +118,20 @@ fn note_parent(rules: &RowRules, old: &[Value], new: Option<&[Value]>, ctx: &mut
         let key = key_of(&link.parent, old);
         if !key.iter().any(Value::is_null) {
             let link = Arc::clone(link);
-            ctx.events.push(Event { link, key, cause });
+            ctx.events
+                .push(Event::Reference(Reference { link, key, cause }));
         }
     }
 }
 
-/// Handles the events from `first` on, and those that their actions cause.
-pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
-    if ctx.events.len() > first && triggers::is_replica(ctx)? {
-        ctx.events.truncate(first);
-    }
-    let mut firing = Firing::default();
-    while ctx.events.len() > first {
-        let mut groups: Vec<Vec<Event>> = Vec::new();
-        let mut positions = HashMap::new();
-        for event in ctx.events.split_off(first) {
-            let kind = (event.link.id(), discriminant(&event.cause));
-            let position = *positions.entry(kind).or_insert(groups.len());
-            if position == groups.len() {
-                groups.push(Vec::new());
-            }
-            groups[position].push(event);
-        }
-        for events in groups {
-            firing.handle(events, ctx)?;
-        }
-    }
-    for checks in firing.checks {
-        match ctx.state.deferred.defers(&checks.link) {
-            true => ctx.state.deferred.add(checks),
-            false => checks.run(ctx)?,
-        }
-    }
-    Ok(())
-}
-
-/// As [`fire`] for keys without actions, but it defers nothing and returns every violation, each
-/// with the table that was written.
+/// Checks the events from `first` on, which have no actions. It defers nothing and returns every
+/// violation, each with the table that was written.
 pub(super) fn violations(first: usize, ctx: &mut ExecCtx<'_>) -> Result<Vec<(Arc<Table>, Error)>> {
     let mut found = Vec::new();
-    for Event { link, key, cause } in ctx.events.split_off(first) {
+    for event in ctx.events.split_off(first) {
+        let Event::Reference(Reference { link, key, cause }) = event else {
+            return Err(Error::internal("a merge has deferred a unique key"));
+        };
         let removed = !matches!(cause, Cause::ChildWritten);
         let table = Arc::clone(if removed {
             &link.parent.table
@@ -182,19 +155,49 @@ pub(super) fn violations(first: usize, ctx: &mut ExecCtx<'_>) -> Result<Vec<(Arc
     Ok(found)
 }
 
-/// The state of one call of [`fire`].
+/// The actions and checks at the end of one statement.
 #[derive(Default)]
-struct Firing {
+pub(super) struct Firing {
     /// The rules of the tables that actions have changed, by foreign key and whether they delete.
     rules: HashMap<((u32, u16), bool), RowRules>,
     checks: Vec<Checks>,
 }
 
 impl Firing {
+    /// Runs the actions of `events`, and collects their checks.
+    pub fn round(&mut self, events: Vec<Reference>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let mut groups: Vec<Vec<Reference>> = Vec::new();
+        let mut positions = HashMap::new();
+        for event in events {
+            let kind = (event.link.id(), discriminant(&event.cause));
+            let position = *positions.entry(kind).or_insert(groups.len());
+            if position == groups.len() {
+                groups.push(Vec::new());
+            }
+            groups[position].push(event);
+        }
+        for events in groups {
+            self.handle(events, ctx)?;
+        }
+        Ok(())
+    }
+
+    /// Runs or defers the checks of all rounds.
+    pub fn check(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        for checks in self.checks {
+            if ctx.state.deferred.defers(&checks.link) {
+                ctx.state.deferred.add(checks);
+            } else {
+                checks.run(ctx)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Handles events that have the same foreign key and the same kind of cause.
-    fn handle(&mut self, events: Vec<Event>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    fn handle(&mut self, events: Vec<Reference>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         use ReferentialAction::{Cascade, NoAction, Restrict, SetDefault, SetNull};
-        let Some(Event { link, cause, .. }) = events.first() else {
+        let Some(Reference { link, cause, .. }) = events.first() else {
             return Ok(());
         };
         let link = Arc::clone(link);
@@ -233,7 +236,7 @@ impl Firing {
         &mut self,
         link: &Link,
         action: ReferentialAction,
-        events: &[Event],
+        events: &[Reference],
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
         use std::collections::hash_map::Entry;
@@ -319,7 +322,7 @@ fn refuse_children(link: &Link, keys: &[&[Value]], ctx: &mut ExecCtx<'_>) -> Res
 }
 
 impl Checks {
-    fn run(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    pub fn run(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let link = &self.link;
         for batch in self.keys.chunks(BATCH_KEYS) {
             let orphaned = probe::without_parent(link, batch, ctx)?;

@@ -261,11 +261,8 @@ impl Reader<'_, '_> {
             ConstraintKind::Check(_) if deferrable => {
                 "CHECK constraints cannot be marked DEFERRABLE"
             }
-            ConstraintKind::Key(_) if deferrable => {
-                return unsupported("a deferrable primary key or unique constraint");
-            }
-            ConstraintKind::Exclusion(_) if deferrable => {
-                return unsupported("a deferrable exclusion constraint");
+            ConstraintKind::Key(key) if deferrable && key.primary => {
+                return unsupported("a deferrable primary key");
             }
             ConstraintKind::Key(_) | ConstraintKind::Exclusion(_) if not_valid => {
                 "key constraints cannot be marked NOT VALID"

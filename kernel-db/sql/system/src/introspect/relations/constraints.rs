@@ -40,7 +40,7 @@ pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
             indisexclusion = index.is_exclusion,
             indnullsnotdistinct = index.nulls_not_distinct,
             indisprimary = secondary.is_none(),
-            indimmediate = true,
+            indimmediate = !index.is_deferrable(),
             indisvalid = index.state == IndexState::Ready,
             indisready = true,
             indislive = true,

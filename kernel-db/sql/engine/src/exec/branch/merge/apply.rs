@@ -17,7 +17,7 @@ use crate::exec::branch::acting;
 use crate::exec::policies::{self, Checked};
 use crate::exec::spool::Spool;
 use crate::exec::writer::{RowChange, RowWriter};
-use crate::exec::{ExecCtx, foreign_keys, keys};
+use crate::exec::{ExecCtx, events, foreign_keys, keys};
 use kernel_base::branch::{Change, row_of};
 use kernel_base::error::{Error, Result};
 use kernel_base::format::Format;
@@ -224,7 +224,7 @@ impl Merge {
                 self.violated(&table, Subject::NO_ROW, error)?;
             }
         } else {
-            foreign_keys::fire(first_event, ctx)?;
+            events::fire(first_event, ctx)?;
         }
         self.check_constraints(ctx)?;
         self.finish(ctx)?;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use rpds::ListSync;
 
-use super::super::ExecCtx;
-use super::Checks;
+use super::ExecCtx;
+use super::deferrable_keys::Duplicate;
+use super::foreign_keys::Checks;
 use crate::Value;
 use crate::catalog::Deferral;
 use crate::plan::Link;
@@ -14,6 +15,26 @@ use kernel_base::error::Result;
 
 /// A foreign key, as [`Link::id`] names it.
 type KeyId = (u32, u16);
+
+/// A deferrable constraint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ConstraintId {
+    ForeignKey(KeyId),
+    /// The object id of a table, and the id of its index.
+    Unique {
+        table: u32,
+        index: u16,
+    },
+}
+
+impl ConstraintId {
+    fn of(duplicate: &Duplicate) -> Self {
+        Self::Unique {
+            table: duplicate.table,
+            index: duplicate.index,
+        }
+    }
+}
 
 /// The deferred checks of a transaction. A savepoint keeps a clone, which is cheap.
 #[derive(Clone, Debug, Default)]
@@ -24,11 +45,13 @@ struct State {
     /// The mode of SET CONSTRAINTS ALL: true for DEFERRED.
     all: Option<bool>,
     /// The modes that were set by name since then.
-    named: BTreeMap<KeyId, bool>,
+    named: BTreeMap<ConstraintId, bool>,
     /// COPY is running: every foreign key from a table to itself is deferred.
     self_references: bool,
     /// Newest first.
     pending: ListSync<Pending>,
+    /// Newest first.
+    duplicates: ListSync<Arc<Duplicate>>,
 }
 
 #[derive(Clone, Debug)]
@@ -48,13 +71,15 @@ impl Deferred {
 
     /// True if a check must run before the transaction commits.
     pub fn has_checks(&self) -> bool {
-        self.0.as_ref().is_some_and(|s| !s.pending.is_empty())
+        (self.0.as_ref())
+            .is_some_and(|state| !state.pending.is_empty() || !state.duplicates.is_empty())
     }
 
     /// True if a write to the table with this object id has a check pending.
     pub fn has_checks_of(&self, table: u32) -> bool {
         let mut pending = self.0.iter().flat_map(|state| state.pending.iter());
-        pending.any(|pending| pending.table == table)
+        let mut duplicates = self.0.iter().flat_map(|state| state.duplicates.iter());
+        pending.any(|pending| pending.table == table) || duplicates.any(|key| key.table == table)
     }
 
     pub(super) fn defers(&self, link: &Link) -> bool {
@@ -80,25 +105,37 @@ impl Deferred {
                 links
                     .iter()
                     .filter(|link| !modes.is_deferred(link))
-                    .map(|link| link.id()),
+                    .map(|link| ConstraintId::ForeignKey(link.id())),
             );
         }
         run(|id| due.contains(&id), ctx)
     }
 
-    fn is_deferred(&self, link: &Link) -> bool {
-        self.chosen(link.id())
-            .filter(|_| link.key.deferral != Deferral::NotDeferrable)
-            .unwrap_or(link.key.deferral == Deferral::InitiallyDeferred)
+    pub(super) fn defers_duplicate(&self, duplicate: &Duplicate) -> bool {
+        self.is_deferred_as(ConstraintId::of(duplicate), duplicate.deferral)
     }
 
-    fn chosen(&self, id: KeyId) -> Option<bool> {
+    fn is_deferred(&self, link: &Link) -> bool {
+        self.is_deferred_as(ConstraintId::ForeignKey(link.id()), link.key.deferral)
+    }
+
+    fn is_deferred_as(&self, id: ConstraintId, declared: Deferral) -> bool {
+        self.chosen(id)
+            .filter(|_| declared != Deferral::NotDeferrable)
+            .unwrap_or(declared == Deferral::InitiallyDeferred)
+    }
+
+    fn chosen(&self, id: ConstraintId) -> Option<bool> {
         let state = self.0.as_ref()?;
         state.named.get(&id).copied().or(state.all)
     }
 
     fn state(&mut self) -> &mut State {
         Arc::make_mut(self.0.get_or_insert_default())
+    }
+
+    pub(super) fn add_duplicate(&mut self, duplicate: Box<Duplicate>) {
+        self.state().duplicates.push_front_mut(duplicate.into());
     }
 
     pub(super) fn add(&mut self, checks: Checks) {
@@ -115,9 +152,9 @@ impl Deferred {
     }
 }
 
-/// SET CONSTRAINTS for the `named` foreign keys, or for all. IMMEDIATE runs their pending checks.
+/// SET CONSTRAINTS for the `named` constraints, or for all. IMMEDIATE runs their pending checks.
 pub fn set_constraints(
-    named: Option<&[KeyId]>,
+    named: Option<&[ConstraintId]>,
     deferred: bool,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
@@ -141,8 +178,22 @@ pub fn check_deferred(ctx: &mut ExecCtx<'_>) -> Result<()> {
     }
 }
 
-/// Runs the pending checks of the foreign keys that are `due`, and forgets them if all pass.
-fn run(due: impl Fn(KeyId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
+/// Runs the pending checks of the constraints that are `due`, and forgets them if all pass.
+fn run(due: impl Fn(ConstraintId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let mut kept = ListSync::new_sync();
+    for duplicate in &ctx.state.deferred.state().duplicates.reverse() {
+        if due(ConstraintId::of(duplicate)) {
+            duplicate.check(ctx)?;
+        } else {
+            kept.push_front_mut(Arc::clone(duplicate));
+        }
+    }
+    run_foreign_keys(|id| due(ConstraintId::ForeignKey(id)), ctx)?;
+    ctx.state.deferred.state().duplicates = kept;
+    Ok(())
+}
+
+fn run_foreign_keys(due: impl Fn(KeyId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let oldest_first = ctx.state.deferred.state().pending.reverse();
     let mut kept = ListSync::new_sync();
     let mut merged: Vec<(KeyId, bool, Vec<Vec<Value>>)> = Vec::new();
