@@ -299,6 +299,7 @@ long-report: long-build
 	@scripts/build/setup.sh bench-mount
 	@scripts/build/mount-tools.sh peers "$(MOUNT_TOOLS)"
 	@scripts/build/applications.sh "$(APPLICATIONS)" airflow wagtail
+	@scripts/build/transact.sh "$(CLIENTS)/transact" go
 	$(CARGO) build $(HISTORY_CRATE)
 	$(LONG) --test smoke -- --ignored long_
 

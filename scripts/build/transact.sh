@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the programs that use DBOS Transact for Go, Java and TypeScript into FOLDER/LANGUAGE: the
-# examples, the applications of check_commands.py, and the Go library's own tests. The default is all
-# three languages.
+# examples, the applications of check_commands.py, and the Go library's benchmark and own tests. The
+# default is all three languages.
 #
 # usage: transact.sh FOLDER [go|java|typescript...]
 set -euo pipefail
@@ -9,6 +9,7 @@ usage='usage: transact.sh FOLDER [go|java|typescript...]'
 folder=$(realpath -m "${1:?$usage}")
 shift
 workflows=$(cd "$(dirname "$0")/../../services/workflows" && pwd)
+rate=$workflows/../../bench/transact/rate.go
 
 needs() {
   command -v "$1" >/dev/null || { echo "transact: $1 is missing: install $2" >&2; exit 1; }
@@ -19,10 +20,12 @@ build_go() {
   needs go 'Go 1.26 or newer'
   go build -buildvcs=false -o "$1/checkout" .
   go build -o "$1/app" "$workflows/tests/app.go"
+  go build -o "$1/rate" "$rate"
   # `make check` must not need Go, so the lints run here.
   go vet .
   go vet "$workflows/tests/app.go"
-  [ -z "$(gofmt -l "$workflows")" ] || { gofmt -d "$workflows" >&2; exit 1; }
+  go vet "$rate"
+  [ -z "$(gofmt -l "$workflows" "$rate")" ] || { gofmt -d "$workflows" "$rate" >&2; exit 1; }
   # The library's own go.sum pins what its tests import.
   cd "$(go list -m -f '{{.Dir}}' github.com/dbos-inc/dbos-transact-golang)"
   go test -c -vet=off -o "$1/" ./dbos/...

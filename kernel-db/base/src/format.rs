@@ -41,6 +41,8 @@ pub enum Format {
     DeferrableKeys,
     /// A column of type `regclass`.
     RegclassColumns,
+    /// A request for a short read from another node's overlay.
+    ShortReads,
 }
 
 impl Format {
@@ -63,6 +65,7 @@ impl Format {
             Self::ExclusionConstraints => 15,
             Self::DeferrableKeys => 15,
             Self::RegclassColumns => 15,
+            Self::ShortReads => 15,
         }
     }
 

@@ -46,16 +46,9 @@ fn migrate(systems: &Systems, application: &str, url: &str) -> anyhow::Result<f6
     Ok(runs::output(command.arg(installed))?.trim().parse()?)
 }
 
-/// The TCP address of a local server. SQLAlchemy does not read a socket's folder as a URL's host.
-fn tcp_url(url: &str) -> Option<String> {
-    let (user, _) = url.split_once('@')?;
-    let (_, port_and_database) = url.rsplit_once(':')?;
-    Some(format!("{user}@127.0.0.1:{port_and_database}"))
-}
-
 fn run(systems: &mut Systems, system: &System, x: f64, scale: Scale) -> anyhow::Result<Outcome> {
     let target = systems.target(system)?;
-    let url = tcp_url(&target.urls.concat()).context("no URL")?;
+    let url = runs::tcp_url(&target.urls.concat()).context("no URL")?;
     let version = block_on(target.version())??;
     if scale != Scale::Smoke {
         // Python compiles an application's modules in its first run.

@@ -56,6 +56,7 @@ mod tests;
 mod tpcb;
 mod view;
 mod worker_loss;
+mod workflows_go;
 
 use std::time::Duration;
 
@@ -178,7 +179,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 67] = [
+pub const ALL: [&Figure; 68] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -216,6 +217,7 @@ pub const ALL: [&Figure; 67] = [
     &tpcb::FIGURE,
     &search::FIGURE,
     &migrations::FIGURE,
+    &workflows_go::FIGURE,
     &loads::MESSAGE_PATTERNS,
     &services::BACKLOG,
     &loads::BLOCK_SIZES,

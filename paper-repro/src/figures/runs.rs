@@ -229,3 +229,10 @@ pub fn bench(command: &mut Command, x: f64) -> anyhow::Result<Outcome> {
 pub fn fifo() -> Kind {
     Kind::Sched(Spec::new(Policy::Fifo))
 }
+
+/// The TCP address of a local server. Other languages do not read a socket's folder as a URL's host.
+pub fn tcp_url(url: &str) -> Option<String> {
+    let (user, _) = url.split_once('@')?;
+    let (_, port_and_database) = url.rsplit_once(':')?;
+    Some(format!("{user}@127.0.0.1:{port_and_database}"))
+}

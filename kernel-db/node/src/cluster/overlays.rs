@@ -8,12 +8,10 @@ use prost::Message as _;
 use super::{Cluster, Leader};
 use crate::protocol::{Transact, call};
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_host::peers::OnLoss;
 use kernel_replication::txn::messages::{OverlayRequest, OverlayResponse};
 use kernel_replication::txn_manager::{Host, Task, TxnManager, gone};
-
-/// The first protocol in which nodes serve each other's short reads.
-const OVERLAY_READS_PROTOCOL: u32 = 15;
 
 impl Cluster {
     /// Another node is taken to have as many event loops as this one. If it has not, it may refuse
@@ -22,7 +20,7 @@ impl Cluster {
         let loops = self.event_loop.loops();
         let node = match self.leader_of(group) {
             Leader::Here => self.config.node_id,
-            Leader::Node(node) if loops.node.versions.get().active >= OVERLAY_READS_PROTOCOL => {
+            Leader::Node(node) if Format::ShortReads.is_writable(loops.node.versions.get().active) => {
                 node
             }
             Leader::Node(_) | Leader::Unknown => return None,

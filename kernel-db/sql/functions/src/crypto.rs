@@ -1,4 +1,4 @@
-//! The extension `pgcrypto`: digests, HMAC and random bytes.
+//! The extension `pgcrypto`: digests, HMAC and random bytes. `passwords.rs` has its `crypt`.
 
 use std::sync::LazyLock;
 
@@ -18,6 +18,9 @@ pub(crate) static FUNCTIONS: &[Overload] = &[
     f("digest", &[Bytea, Text], Bytea, digest),
     f("hmac", &[Text, Text, Text], Bytea, keyed_digest),
     f("hmac", &[Bytea, Bytea, Text], Bytea, keyed_digest),
+    f("crypt", &[Text, Text], Text, crate::passwords::crypt),
+    f("gen_salt", &[Text], Text, crate::passwords::gen_salt).volatile(),
+    f("gen_salt", &[Text, Int4], Text, crate::passwords::gen_salt).volatile(),
     f("gen_random_bytes", &[Int4], Bytea, random_bytes).volatile(),
     f("gen_random_uuid", &[], Uuid, crate::misc::gen_random_uuid).volatile(),
 ];
@@ -93,29 +96,33 @@ fn keyed_digest(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(Value::bytea(round(0x5c, &round(0x36, data(args, 0)?))))
 }
 
-/// A statement that runs again must get the same bytes, or it would need other locks each time.
-/// The transaction's seed is no secret, so the bytes are its HMAC under a key that comes from the
-/// operating system and never leaves this process.
 fn random_bytes(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
-    static KEY: LazyLock<Option<hmac::Key>> =
-        LazyLock::new(|| hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).ok());
     let count @ 1..=RANDOM_BYTES_MAX = args.int(0)? else {
         return Err(Error::new(
             sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION,
             "Length not in range",
         ));
     };
+    secret_bytes(count as usize, context).map(Value::bytea)
+}
+
+/// A statement that runs again must get the same bytes, or it would need other locks each time.
+/// The transaction's seed is no secret, so the bytes are its HMAC under a key that comes from the
+/// operating system and never leaves this process.
+pub(crate) fn secret_bytes(count: usize, context: &mut FnCtx<'_>) -> Result<Vec<u8>> {
+    static KEY: LazyLock<Option<hmac::Key>> =
+        LazyLock::new(|| hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).ok());
     let key = KEY
         .as_ref()
         .ok_or_else(|| Error::internal("could not generate a random number"))?;
     let mut bytes = Vec::new();
-    while bytes.len() < count as usize {
+    while bytes.len() < count {
         let nonce = [
             context.next_random().to_le_bytes(),
             context.wall_us.to_le_bytes(),
         ];
         bytes.extend_from_slice(hmac::sign(key, nonce.as_flattened()).as_ref());
     }
-    bytes.truncate(count as usize);
-    Ok(Value::bytea(bytes))
+    bytes.truncate(count);
+    Ok(bytes)
 }

@@ -54,7 +54,7 @@ pub static AVAILABLE: [Available; 6] = [
         versions: &["1.3"],
         comment: "cryptographic functions",
         functions: crate::crypto::FUNCTIONS,
-        missing: "armor crypt dearmor decrypt decrypt_iv encrypt encrypt_iv gen_salt \
+        missing: "armor dearmor decrypt decrypt_iv encrypt encrypt_iv \
             pgp_armor_headers pgp_key_id pgp_pub_decrypt pgp_pub_decrypt_bytea pgp_pub_encrypt \
             pgp_pub_encrypt_bytea pgp_sym_decrypt pgp_sym_decrypt_bytea pgp_sym_encrypt \
             pgp_sym_encrypt_bytea",

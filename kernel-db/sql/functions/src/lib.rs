@@ -29,6 +29,7 @@ mod number_template;
 mod operators;
 mod ordered_set;
 pub mod overload;
+pub mod passwords;
 mod polymorphic;
 pub mod records;
 pub mod regex;

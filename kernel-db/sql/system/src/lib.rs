@@ -30,6 +30,7 @@ impl SystemExtension for SystemCatalog {
             introspect::index_properties::FUNCTIONS,
             introspect::privileges::FUNCTIONS,
             introspect::quotas::FUNCTIONS,
+            introspect::type_limits::FUNCTIONS,
             introspect::updatable::FUNCTIONS,
         ]
     }

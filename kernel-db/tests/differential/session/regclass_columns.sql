@@ -45,5 +45,3 @@ ALTER TABLE log RENAME TO journal;
 ALTER TABLE named ALTER rel TYPE text;
 SELECT * FROM named;
 CREATE INDEX ON named ((name::oid));
--- differs: not built: columns of the other reg types
-CREATE TABLE typed (kind regtype);

@@ -42,7 +42,6 @@ SELECT hmac(1, 2, 3);
 SELECT length(gen_random_bytes(1024)), gen_random_bytes(16) = gen_random_bytes(16), gen_random_bytes(NULL), public.gen_random_uuid() IS NULL;
 SELECT gen_random_bytes(0);
 SELECT gen_random_bytes(1025);
--- differs: password hashes are not built
 SELECT length(gen_salt('bf'));
 
 -- Stored definitions follow the extension, and depend on it.

@@ -93,6 +93,9 @@ fn a_double_subscription_is_found_and_its_fix_is_proved() {
     assert_eq!(json(url, &["replay", "functions"]).len(), 1);
     json(url, &["replay", "record", "subscribe(int, text)"]);
     assert_eq!(json(url, &["replay", "functions"]).len(), 2);
+    sql("CREATE PROCEDURE tidy() LANGUAGE sql AS 'SELECT 1'");
+    json(url, &["replay", "record", "tidy"]);
+    assert_eq!(json(url, &["replay", "functions"]).len(), 3);
     bad_requests_are_refused(url);
 }
 

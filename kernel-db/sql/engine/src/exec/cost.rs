@@ -122,6 +122,7 @@ pub(super) fn of_call(function: &Function, args: &[Value]) -> u64 {
             let steps = (unit * *count as usize / TEXT_BYTES_PER_STEP) as u64;
             of_values(args) + if steps > MADE_STEPS_MAX { steps } else { 0 }
         }
+        ([_, Value::Text(salt)], "crypt") => crate::functions::passwords::steps_of_crypt(salt),
         ([Value::Int8(n)], "factorial") => {
             n.unsigned_abs().min(1 << 15).pow(2) / NUMERIC_BITS_PER_STEP
         }

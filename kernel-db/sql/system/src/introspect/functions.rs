@@ -37,6 +37,8 @@ pub(super) const fn stable(
 #[rustfmt::skip]
 pub(crate) static FUNCTIONS: &[Overload] = &[
     stable("format_type", &[Oid, Int4], Text, format_type).accepts_null(),
+    stable("oidvectortypes", &[DataType::OidVector], Text, vector_types),
+    f("nameconcatoid", &[Name, Oid], Name, name_with_oid),
     stable("pg_get_expr", &[Text, Oid], Text, expression),
     stable("pg_get_expr", &[Text, Oid, Bool], Text, expression),
     stable("pg_get_indexdef", &[Oid], Text, index),
@@ -131,6 +133,22 @@ fn format_type(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
             reg::type_name_with(catalog_of(ctx), found, found.modifier_of(modifier as i32)).value()
         }
     })
+}
+
+fn vector_types(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    let Value::Array { items, .. } = &args[0] else {
+        return Ok(Value::Null);
+    };
+    let mut names = Vec::new();
+    for oid in items.iter() {
+        let name = format_type(&[oid.clone(), Value::Null], ctx)?;
+        names.push(text(&name).to_owned());
+    }
+    Ok(names.join(", ").value())
+}
+
+fn name_with_oid(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(oid::specific_name(text(&args[0]), oid_of(&args[1])).value())
 }
 
 fn expression(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
@@ -324,7 +342,9 @@ fn is_type_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
             && !reg::is_hidden_member(catalog, t)
     };
     let pseudo = super::pseudo_types::by_oid(oid_of(&args[0])).map(|_| true);
-    Ok(found.map(is_visible).or(pseudo).value())
+    let relation = super::system_row_types::relation(catalog, oid_of(&args[0]));
+    let row_type = relation.map(|class| class.is_visible(catalog));
+    Ok(found.map(is_visible).or(pseudo).or(row_type).value())
 }
 
 fn is_function_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {

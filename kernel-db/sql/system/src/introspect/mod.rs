@@ -27,6 +27,8 @@ mod rows;
 mod sequences;
 pub(crate) mod sets;
 mod sizes;
+mod system_row_types;
+pub(crate) mod type_limits;
 pub(crate) mod updatable;
 
 pub(crate) use relations::rows;

@@ -178,23 +178,24 @@ impl<'a> Class<'a> {
         Some(Self::of(catalog, relation))
     }
 
+    /// The system relations that the catalogue lists.
+    pub fn of_system(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
+        let listed = system::all().filter(|table| is_listed(catalog, table));
+        listed.map(|table| Self::of(catalog, Relation::Table(table)))
+    }
+
     /// The relations of the current database, then the system's.
-    #[allow(
-        clippy::redundant_closure,
-        reason = "the closure shortens a static lifetime"
-    )]
     pub fn all(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
         let tables = catalog.tables().flat_map(|table| {
             let indexes = indexes(table).map(move |index| Relation::Index(table, index));
             [Relation::Table(table)].into_iter().chain(indexes)
         });
-        let listed = system::all().filter(|table| is_listed(catalog, table));
         tables
             .chain(catalog.views().map(Relation::View))
             .chain(catalog.composites().map(Relation::Composite))
             .chain(catalog.sequences().map(Relation::Sequence))
-            .chain(listed.map(|table| Relation::Table(table)))
             .map(|relation| Self::of(catalog, relation))
+            .chain(Self::of_system(catalog))
     }
 
     pub fn secured(self) -> Option<Secured<'a>> {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | below 16,384 | built-in objects, with PostgreSQL's oids |
 //! | from 16,384 | catalogue objects: 16,384 + `Meta::oid` |
+//! | the last 16,384 below 2^30 | the row types of system relations |
 //! | from 2^30 | enums, composite types, domains and their array types (`DataType::oid`) |
 //! | from 1.5 × 2^30 | parts of objects: indexes, constraints, defaults, rules, triggers, policies and enum labels |
 
@@ -234,4 +235,12 @@ mod tests {
         assert!(all.oids.iter().any(is_moved));
         assert_eq!(all.parts.len(), 100_000);
     }
+}
+
+/// `NAME_OID`, with the name cut so that the whole fits into an identifier.
+pub(super) fn specific_name(name: &str, oid: u32) -> String {
+    const NAME_BYTES_MAX: usize = 63;
+    let suffix = format!("_{oid}");
+    let kept = name.floor_char_boundary(NAME_BYTES_MAX - suffix.len());
+    format!("{}{suffix}", &name[..kept])
 }

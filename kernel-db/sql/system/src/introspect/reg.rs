@@ -8,7 +8,7 @@ use super::built_in::Function;
 use super::model::{
     Class, function_by_oid, is_listed, object_by_oid, schema_by_oid, sequence_owner,
 };
-use super::{oid, pseudo_types};
+use super::{oid, pseudo_types, system_row_types};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
@@ -116,13 +116,29 @@ pub(super) fn relation<'a>(catalog: &'a Catalog, text: &str) -> Result<Class<'a>
 /// The oid of a type or a pseudo-type. A user's type may have the name of a pseudo-type.
 fn type_oid(catalog: &Catalog, text: &str) -> Result<u32> {
     let found = parse_type(catalog, text).map(DataType::oid);
-    found.or_else(|error| pseudo_types::find(text).ok_or(error))
+    found.or_else(|error| {
+        let array = || array_by_own_name(catalog, text).map(DataType::oid);
+        let row_type = || system_row_types::of(relation(catalog, text).ok()?);
+        pseudo_types::find(text).or_else(array).or_else(row_type).ok_or(error)
+    })
+}
+
+/// `pg_type` calls an array of a user's type `_NAME`.
+fn array_by_own_name(catalog: &Catalog, text: &str) -> Option<DataType> {
+    let (schema, name) = split_name(catalog, text).ok()?;
+    let element = name.strip_prefix('_')?;
+    let element = match schema {
+        Some(schema) => qualified(&schema, element),
+        None => quoted_identifier(element),
+    };
+    parse_type(catalog, &element).ok()?.array().ok()
 }
 
 /// The name of the type or pseudo-type with this oid.
 pub(super) fn name_of_type(catalog: &Catalog, oid: u32) -> Option<String> {
     let pseudo = pseudo_types::by_oid(oid).map(|own| quoted_identifier(own.name));
-    pseudo.or_else(|| Some(type_name(catalog, type_by_oid(catalog, oid)?)))
+    let row_type = || Some(system_row_types::relation(catalog, oid)?.shown_name(catalog));
+    pseudo.or_else(row_type).or_else(|| Some(type_name(catalog, type_by_oid(catalog, oid)?)))
 }
 
 fn parse_type(catalog: &Catalog, text: &str) -> Result<DataType> {

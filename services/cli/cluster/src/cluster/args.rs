@@ -189,8 +189,8 @@ pub enum ClusterCommand {
     Recover(super::recover::RecoverArgs),
     /// Roll back the tables and the schema of the cluster to an earlier time, in one transaction
     Rollback {
-        /// A time ('2026-01-31 12:00', UTC unless it has an offset), an age (90s or -90s), or a
-        /// commit timestamp in microseconds
+        /// A time ('2026-01-31 12:00', UTC unless it has an offset), an age (90s or -90s), a
+        /// commit timestamp in microseconds, or the name of a snapshot
         #[arg(long, allow_hyphen_values = true)]
         to: String,
         /// Roll back only this table, which may have been dropped since; repeatable. The default

@@ -5,6 +5,7 @@ use super::super::deparse;
 use super::super::model::{Class, index_or_primary, indexes, owner, role_name};
 use super::super::oid::{self, Part};
 use super::super::privileges::acl_of;
+use super::super::system_row_types;
 use super::super::rows::{Rows, row, set};
 use super::types::{Properties, collation, is_by_value};
 use kernel_sql_engine::catalog::{
@@ -27,7 +28,7 @@ pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
         row!(rows;
             oid = class.oid,
             relname = class.name,
-            reltype = row_type.map_or(0, DataType::oid),
+            reltype = row_type.map(DataType::oid).or(system_row_types::of(class)).unwrap_or(0),
             relnamespace = oid::schema(catalog, class.schema),
             relowner = oid::role(owner(class.secured())),
             relacl = acl_of(catalog, class.secured().filter(|_| !["i", "c"].contains(&class.kind()))),

@@ -1,31 +1,34 @@
 //! The views of `information_schema`.
 
+use std::ops::ControlFlow;
+
+use sqlparser::ast;
+
 use super::super::model::{
     Class, Constraint, ConstraintKind, action_names, column_name, constraints, database_name,
     is_accessible, namespace, owner, role_name, schema_names, secured_schema, sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
+use super::super::type_limits::type_limits;
 use super::super::updatable::is_writable;
 use super::super::{definitions, deparse, reg};
 use super::Source;
 use super::types::internal_name;
 use kernel_sql_engine::catalog::{
-    ArgMode, Catalog, ColumnDef, Deferral, FunctionDef, Identity, PG_CATALOG, Relation, Sequence,
-    Table, TriggerEvent,
+    ArgMode, Catalog, ColumnDef, Deferral, FunctionDef, Identity, Object, PG_CATALOG, Relation,
+    Sequence, Table, TriggerEvent,
 };
 use kernel_sql_engine::functions::Volatility;
+use kernel_sql_syntax::parser::parse_expression;
+use kernel_sql_syntax::{ident, walk};
 use kernel_sql_types::DataType;
-
-/// What PostgreSQL reports as the byte length of a string without a declared length.
-const STRING_BYTES_MAX: i32 = 1 << 30;
-const BYTES_PER_CHARACTER_MAX: i32 = 4;
-/// A type modifier of a string or a number is offset by PostgreSQL's header size.
-const MODIFIER_OFFSET: i32 = 4;
 
 pub(super) fn source(name: &str) -> Option<Source> {
     Some(match name {
+        "attributes" => attributes,
         "check_constraints" => check_constraints,
+        "column_column_usage" => column_column_usage,
         "columns" => columns,
         "constraint_column_usage" => constraint_column_usage,
         "domains" => domains,
@@ -117,38 +120,28 @@ fn type_names(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, data_type: D
     name(rows, catalog, prefix, schema, &type_name);
 }
 
-/// Sets the lengths and precisions that a type has with this `atttypmod`.
-fn type_limits(rows: &mut Rows<'_>, data_type: DataType, modifier: i32) {
-    let declared = (modifier >= 0).then_some(modifier);
-    let size = declared.map(|modifier| modifier - MODIFIER_OFFSET);
-    match data_type {
-        DataType::Text | DataType::Varchar | DataType::Bpchar => set!(rows;
-            character_maximum_length = size,
-            character_octet_length = size.map_or(STRING_BYTES_MAX, |n| n * BYTES_PER_CHARACTER_MAX),
-        ),
-        DataType::Int2 | DataType::Int4 | DataType::Int8 => set!(rows;
-            numeric_precision = data_type.typlen() * 8,
-            numeric_precision_radix = 2,
-            numeric_scale = 0,
-        ),
-        DataType::Float4 => set!(rows; numeric_precision = 24, numeric_precision_radix = 2),
-        DataType::Float8 => set!(rows; numeric_precision = 53, numeric_precision_radix = 2),
-        DataType::Numeric => set!(rows;
-            numeric_precision = size.map(|size| size >> 16),
-            numeric_precision_radix = 10,
-            numeric_scale = size.map(|size| size & 0xffff),
-        ),
-        DataType::Bit | DataType::Varbit => set!(rows; character_maximum_length = declared),
-        DataType::Date => set!(rows; datetime_precision = 0),
-        DataType::Time
-        | DataType::Timetz
-        | DataType::Timestamp
-        | DataType::Timestamptz
-        | DataType::Interval => {
-            let precision = declared.map_or(6, |modifier| (modifier & 0xffff).min(6));
-            set!(rows; datetime_precision = precision);
+fn attributes(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for def in catalog.composites() {
+        let fields = catalog.object(def.meta.oid).map(Object::fields);
+        for (number, field) in fields.into_iter().flatten() {
+            let declared = field.declared_type();
+            row!(rows;
+                attribute_name = &field.name,
+                ordinal_position = number,
+                is_nullable = !catalog.domain_of(declared).is_some_and(|def| def.value.not_null),
+                dtd_identifier = number,
+                is_derived_reference_attribute = false,
+            );
+            name(
+                rows,
+                catalog,
+                "udt",
+                catalog.schema_name(&def.meta),
+                &def.name,
+            );
+            type_names(rows, catalog, "attribute_udt", declared);
+            type_limits(rows, field.data_type, field.type_modifier());
         }
-        _ => {}
     }
 }
 
@@ -184,6 +177,41 @@ fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
             }
         }
     }
+}
+
+/// The columns that generated columns read.
+fn column_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for class in listed(catalog) {
+        let columns = class.columns();
+        for (_, dependent) in &columns {
+            let read = dependent
+                .generated
+                .as_deref()
+                .map(names_in)
+                .unwrap_or_default();
+            for (_, column) in columns.iter().filter(|(_, own)| read.contains(&own.name)) {
+                row!(rows; column_name = &column.name, dependent_column = &dependent.name);
+                name(rows, catalog, "table", class.schema, class.name);
+            }
+        }
+    }
+}
+
+/// The names of the columns in a stored expression.
+fn names_in(text: &str) -> Vec<String> {
+    let mut names = Vec::new();
+    let Ok(expr) = parse_expression(text) else {
+        return names;
+    };
+    let _ = walk::expressions(&expr, |part| {
+        match part {
+            ast::Expr::Identifier(name) => names.push(ident(name)),
+            ast::Expr::CompoundIdentifier(parts) => names.extend(parts.last().map(ident)),
+            _ => {}
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    names
 }
 
 fn domains(rows: &mut Rows<'_>, catalog: &Catalog) {
@@ -256,7 +284,7 @@ fn sequences(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn specific_name(rows: &mut Rows<'_>, catalog: &Catalog, def: &FunctionDef) {
-    let specific = format!("{}_{}", def.name, oid::object(&def.meta));
+    let specific = oid::specific_name(&def.name, oid::object(&def.meta));
     let schema = catalog.schema_name(&def.meta);
     name(rows, catalog, "specific", schema, &specific);
 }

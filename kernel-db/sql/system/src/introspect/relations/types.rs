@@ -29,7 +29,7 @@ pub(in super::super) struct Properties {
     pub storage: &'static str,
     operator_class: Named,
     /// Input, output, receive and send.
-    functions: [Named; 4],
+    pub functions: [Named; 4],
 }
 
 static PROPERTIES: LazyLock<BTreeMap<&str, Properties>> = LazyLock::new(|| {
@@ -112,6 +112,7 @@ pub(super) fn internal_name(catalog: &Catalog, data_type: DataType) -> String {
 
 pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
     super::super::pseudo_types::list(rows);
+    super::super::system_row_types::list(rows, catalog);
     let stored = catalog
         .schemas()
         .flat_map(|schema| catalog.children(schema.meta.oid))
