@@ -20,7 +20,9 @@ impl Cluster {
         let loops = self.event_loop.loops();
         let node = match self.leader_of(group) {
             Leader::Here => self.config.node_id,
-            Leader::Node(node) if Format::ShortReads.is_writable(loops.node.versions.get().active) => {
+            Leader::Node(node)
+                if Format::ShortReads.is_writable(loops.node.versions.get().active) =>
+            {
                 node
             }
             Leader::Node(_) | Leader::Unknown => return None,

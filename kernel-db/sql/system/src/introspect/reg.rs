@@ -119,7 +119,10 @@ fn type_oid(catalog: &Catalog, text: &str) -> Result<u32> {
     found.or_else(|error| {
         let array = || array_by_own_name(catalog, text).map(DataType::oid);
         let row_type = || system_row_types::of(relation(catalog, text).ok()?);
-        pseudo_types::find(text).or_else(array).or_else(row_type).ok_or(error)
+        pseudo_types::find(text)
+            .or_else(array)
+            .or_else(row_type)
+            .ok_or(error)
     })
 }
 
@@ -138,7 +141,9 @@ fn array_by_own_name(catalog: &Catalog, text: &str) -> Option<DataType> {
 pub(super) fn name_of_type(catalog: &Catalog, oid: u32) -> Option<String> {
     let pseudo = pseudo_types::by_oid(oid).map(|own| quoted_identifier(own.name));
     let row_type = || Some(system_row_types::relation(catalog, oid)?.shown_name(catalog));
-    pseudo.or_else(row_type).or_else(|| Some(type_name(catalog, type_by_oid(catalog, oid)?)))
+    pseudo
+        .or_else(row_type)
+        .or_else(|| Some(type_name(catalog, type_by_oid(catalog, oid)?)))
 }
 
 fn parse_type(catalog: &Catalog, text: &str) -> Result<DataType> {

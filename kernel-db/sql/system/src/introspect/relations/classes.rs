@@ -5,8 +5,8 @@ use super::super::deparse;
 use super::super::model::{Class, index_or_primary, indexes, owner, role_name};
 use super::super::oid::{self, Part};
 use super::super::privileges::acl_of;
-use super::super::system_row_types;
 use super::super::rows::{Rows, row, set};
+use super::super::system_row_types;
 use super::types::{Properties, collation, is_by_value};
 use kernel_sql_engine::catalog::{
     Catalog, ColumnDef, Identity, Index, IndexMethod, Relation, Table,
