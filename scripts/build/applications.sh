@@ -1,15 +1,20 @@
 #!/usr/bin/env bash
 # Installs the applications of kernel-db/tests/clients/applications into FOLDER, each part once.
-# A part is a Python application (pins/NAME.txt), `node`, `debian` or `gitea`. The default is all.
-# Debian's packages are only unpacked, so no service starts. Gitea needs micromamba.
+# A part is a Python application (pins/NAME.txt), `node`, `go`, `java`, `debian` or `gitea`. The
+# default is all. Debian's packages are only unpacked, so no service starts. Gitea needs micromamba.
 #
 # usage: applications.sh FOLDER [PART...]
 set -euo pipefail
 folder=$(realpath -m "${1:?usage: applications.sh FOLDER [PART...]}")
 shift
 pins=$(cd "$(dirname "$0")/../../kernel-db/tests/clients/applications/pins" && pwd)
+scenarios=$(dirname "$pins")/scenarios
 uv=uv==0.14.0
 gitea=gitea=1.25.5
+# Each program's own go.sum pins its dependencies.
+goose=github.com/pressly/goose/v3/cmd/goose@v3.30.2
+migrate=github.com/golang-migrate/migrate/v4/cmd/migrate@v4.20.1
+miniflux=miniflux.app/v2@v2.3.5
 # The system's release fixes their versions.
 debian=(ruby-activerecord ruby-pg pdns-server pdns-backend-pgsql)
 
@@ -30,6 +35,33 @@ install_node() {
   mkdir "$1"
   cp "$pins"/package*.json "$1"
   npm ci --prefix "$1" --silent --no-audit --no-fund --no-update-notifier --ignore-scripts
+}
+
+# `make check` must not need Go or Java, so their lints run here.
+install_go() {
+  local scenario
+  local other_drivers=no_clickhouse,no_libsql,no_mssql,no_mysql,no_sqlite3,no_vertica,no_ydb
+  needs go 'Go 1.26 or newer'
+  GOBIN=$1/bin go install -tags "$other_drivers" "$goose"
+  GOBIN=$1/bin go install -tags postgres "$migrate"
+  GOBIN=$1/bin go install "$miniflux"
+  mv "$1/bin/miniflux.app" "$1/bin/miniflux"
+  cp "$pins"/go.{mod,sum} "$scenarios"/*.go "$1"
+  for scenario in "$1"/use_*.go; do
+    go -C "$1" build -o bin/ "$scenario" "$1/support.go"
+    go -C "$1" vet "$scenario" "$1/support.go"
+  done
+  [ -z "$(gofmt -l "$scenarios")" ] || { gofmt -d "$scenarios" >&2; exit 1; }
+}
+
+install_java() {
+  needs javac 'a JDK, 17 or newer'
+  needs mvn Maven
+  mkdir "$1"
+  cp "$pins/pom.xml" "$1"
+  mvn --batch-mode --quiet --strict-checksums --file "$1" dependency:copy-dependencies \
+    -DoutputDirectory="$1/lib"
+  javac -proc:none -Xlint:all,-classfile,-path -Werror -cp "$1/lib/*" -d "$1" "$scenarios"/*.java
 }
 
 # Unpacks the packages, and those of their dependencies that the system lacks.
@@ -57,16 +89,25 @@ once() {
   echo "$3" >"$folder/$1/installed"
 }
 
+needs() {
+  command -v "$1" >/dev/null || { echo "applications: $1 is missing: install $2" >&2; exit 1; }
+}
+
 has() {
   command -v "$1" >/dev/null || { echo "applications: $part is left out: it needs $1" >&2; return 1; }
 }
 
 parts=("$@")
-[ $# -gt 0 ] || mapfile -t parts < <(basename -s .txt "$pins"/*.txt node debian gitea)
+[ $# -gt 0 ] || mapfile -t parts < <(basename -s .txt "$pins"/*.txt node debian gitea go java)
 mkdir -p "$folder"
 for part in "${parts[@]}"; do
   case $part in
     node) once node install_node "$(cksum <"$pins/package-lock.json")" ;;
+    go)
+      stamp=$(cat "$pins"/go.{mod,sum} "$scenarios"/*.go | cksum)
+      once go install_go "$goose $migrate $miniflux $stamp"
+      ;;
+    java) once java install_java "$(cat "$pins/pom.xml" "$scenarios"/*.java | cksum)" ;;
     debian) ! has apt-get || once debian install_debian "${debian[*]}" ;;
     gitea) ! has micromamba || once gitea install_gitea "$gitea" ;;
     *)

@@ -8,6 +8,7 @@ off its application's telemetry and update checks, and lets it listen only on lo
 import argparse
 import contextlib
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -19,17 +20,32 @@ from urllib.parse import urlsplit
 from scenarios.support import query
 
 HERE = Path(__file__).resolve().parent
-SCENARIOS = {path.stem.removeprefix("use_"): path for path in sorted(HERE.glob("scenarios/use_*"))}
-DEBIAN = ["activerecord", "powerdns"]
+PART_OF_LANGUAGE = {".cjs": "node", ".go": "go", ".java": "java"}
+# The other scenarios in Python have parts of their own.
+PART_OF_APPLICATION = {
+    "activerecord": "debian",
+    "golang_migrate": "go",
+    "goose": "go",
+    "jooq": "java",
+    "liquibase": "java",
+    "miniflux": "go",
+    "powerdns": "debian",
+}
 TIMED = ["airflow", "wagtail"]
 TIMEOUT_S = 1800
 
 
+def name_of(path):
+    """Both use_spring_batch.py and UseSpringBatch.java would be `spring_batch`."""
+    return re.sub(r"\B(?=[A-Z])", "_", path.stem).lower().removeprefix("use_")
+
+
+SCENARIOS = {name_of(path): path for path in HERE.glob("scenarios/[Uu]se*")}
+
+
 def part_of(name):
     """The part of applications.sh that installs an application."""
-    if SCENARIOS[name].suffix == ".cjs":
-        return "node"
-    return "debian" if name in DEBIAN else name
+    return PART_OF_APPLICATION.get(name) or PART_OF_LANGUAGE.get(SCENARIOS[name].suffix, name)
 
 
 def environment(installed, part):
@@ -48,6 +64,7 @@ def environment(installed, part):
             "debian/usr/lib/ruby/vendor_ruby", "debian/usr/lib/*/ruby/vendor_ruby/*"
         ),
         "NODE_PATH": str(installed / "node/node_modules"),
+        "CLASSPATH": os.pathsep.join([str(installed / "java"), str(installed / "java/lib/*")]),
         "PYTHONPATH": str(HERE / "scenarios"),
         "PYTHONPYCACHEPREFIX": str(installed / "bytecode"),
         "LC_ALL": "C.UTF-8",
@@ -70,12 +87,20 @@ def new_database(server, application, keep):
             query(f"DROP DATABASE {name} WITH (FORCE)", server)
 
 
+def command_of(path):
+    """applications.sh has compiled the scenarios in Go and Java."""
+    if path.suffix == ".go":
+        return [path.stem]
+    if path.suffix == ".java":
+        return ["java", f"scenarios.{path.stem}"]
+    return [{".py": "python3", ".cjs": "node", ".rb": "ruby"}[path.suffix], path]
+
+
 def run_scenario(path, arguments, variables):
     """Returns the exit code, after ending all processes that the scenario has left."""
-    interpreter = {".py": "python3", ".cjs": "node", ".rb": "ruby"}[path.suffix]
     with tempfile.TemporaryDirectory(prefix="dbos-application-") as home:
         process = subprocess.Popen(
-            [interpreter, path, *arguments],
+            [*command_of(path), *arguments],
             cwd=home,
             env={**variables, "HOME": home, "TMPDIR": home},
             stdin=subprocess.DEVNULL,
@@ -90,7 +115,7 @@ def run_scenario(path, arguments, variables):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("name", choices=SCENARIOS)
+    parser.add_argument("name", choices=sorted(SCENARIOS))
     parser.add_argument("url", metavar="URL", help="as in postgresql://dbos@127.0.0.1:5440/dbos")
     parser.add_argument("--installed", type=Path, default=HERE.parents[3] / "target/applications")
     parser.add_argument("--keep", action="store_true", help="do not drop the database")
