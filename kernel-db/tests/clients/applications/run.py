@@ -36,7 +36,7 @@ TIMEOUT_S = 1800
 
 
 def name_of(path):
-    """Both use_spring_batch.py and UseSpringBatch.java would be `spring_batch`."""
+    """The scenario use_pgx.go is `pgx`, and UseSpringBatch.java is `spring_batch`."""
     return re.sub(r"\B(?=[A-Z])", "_", path.stem).lower().removeprefix("use_")
 
 
@@ -70,6 +70,7 @@ def environment(installed, part):
         "LC_ALL": "C.UTF-8",
         "TZ": "UTC",
         "DO_NOT_TRACK": "1",
+        "REDGATE_DISABLE_TELEMETRY": "true",
     }
 
 

@@ -1,5 +1,6 @@
 package scenarios;
 
+import static org.quartz.CalendarIntervalScheduleBuilder.calendarIntervalSchedule;
 import static org.quartz.CronScheduleBuilder.cronSchedule;
 import static org.quartz.JobBuilder.newJob;
 import static org.quartz.SimpleScheduleBuilder.simpleSchedule;
@@ -16,7 +17,6 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import org.postgresql.ds.PGSimpleDataSource;
-import org.quartz.CalendarIntervalScheduleBuilder;
 import org.quartz.DisallowConcurrentExecution;
 import org.quartz.Job;
 import org.quartz.JobDataMap;
@@ -96,7 +96,7 @@ public final class UseQuartz {
     var rare = newTrigger().forJob(COUNTER).startAt(day("2090-06-01"));
     rare.withIdentity(NEW_YEAR).modifiedByCalendar("holidays");
     scheduler.scheduleJob(rare.withSchedule(cronSchedule("0 0 0 1 1 ?")).build());
-    var monthly = CalendarIntervalScheduleBuilder.calendarIntervalSchedule().withIntervalInMonths(1);
+    var monthly = calendarIntervalSchedule().withIntervalInMonths(1);
     scheduler.scheduleJob(rare.withIdentity("monthly", "rare").withSchedule(monthly).build());
     scheduler.pauseTriggers(GroupMatcher.triggerGroupEquals("rare"));
   }

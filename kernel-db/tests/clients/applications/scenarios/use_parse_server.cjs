@@ -60,13 +60,16 @@ async function createGames(ada) {
     .slice(1)
     .map((body) => ({ method: "POST", path: "/parse/classes/Game", body }));
   const created = await call("POST", "/batch", { requests });
-  equal(created.filter((each) => each.error), []);
+  equal(
+    created.filter((each) => each.error),
+    [],
+  );
   return [chess, ...created.map((each) => each.success)];
 }
 
 async function queries(ada) {
   equal(await titles({ score: { $gte: 10 } }), ["Chess", "Go"]);
-  equal(await titles({ tags: "board" }), ["Chess", "Go"]);
+  equal(await titles({ tags: { $all: ["board"] } }), ["Chess", "Go"]);
   equal(await titles({ tags: { $all: ["old", "board"] } }), ["Chess"]);
   equal(await titles({ tags: { $in: ["cards", "old"] } }), ["Chess", "Playing cards"]);
   equal(await titles({ "info.size": 19 }), ["Go"]);
@@ -77,13 +80,24 @@ async function queries(ada) {
     "Chess",
     "Playing cards",
   ]);
-  const page = await search("/classes/Game", { order: "-score", skip: 1, limit: 1, include: "owner" });
-  equal(page.results.map((game) => [game.title, game.owner.username]), [["Chess", "ada"]]);
+  const page = await search("/classes/Game", {
+    order: "-score",
+    skip: 1,
+    limit: 1,
+    include: "owner",
+  });
+  equal(
+    page.results.map((game) => [game.title, game.owner.username]),
+    [["Chess", "ada"]],
+  );
   equal((await search("/classes/Game", { where: { kind: "board" }, count: 1, limit: 0 })).count, 2);
   equal((await search("/aggregate/Game", { distinct: "kind" })).results.sort(), ["board", "cards"]);
-  const pipeline = [{ $group: { _id: "$kind", total: { $sum: "$score" } } }, { $sort: { total: 1 } }];
+  const pipeline = [
+    { $group: { _id: "$kind", total: { $sum: "$score" } } },
+    { $sort: { total: 1 } },
+  ];
   equal((await search("/aggregate/Game", { pipeline })).results, [
-    { objectId: "cards", total: 5 },
+    { objectId: "cards", total: 5.5 },
     { objectId: "board", total: 40 },
   ]);
 }

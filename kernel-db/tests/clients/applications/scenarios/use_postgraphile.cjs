@@ -125,6 +125,7 @@ async function serve() {
   const handler = postgraphile(pool, "forum", {
     dynamicJson: true,
     disableQueryLog: true,
+    ignoreRBAC: false,
     jwtSecret: randomUUID(),
     jwtPgTypeIdentifier: "forum.token",
     pgDefaultRole: visitor,
@@ -150,11 +151,14 @@ async function serve() {
 
 async function main() {
   await pool.query(`CREATE ROLE ${visitor}; CREATE ROLE ${member}`);
-  await serve();
-  server.close();
-  await pool.query("DROP SCHEMA forum, forum_private CASCADE");
-  await pool.query(`DROP ROLE ${visitor}, ${member}`);
-  await pool.end();
+  try {
+    await serve();
+  } finally {
+    server.close();
+    await pool.query("DROP SCHEMA IF EXISTS forum, forum_private CASCADE");
+    await pool.query(`DROP ROLE ${visitor}, ${member}`);
+    await pool.end();
+  }
 }
 
 main();

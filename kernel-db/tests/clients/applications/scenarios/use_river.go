@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -48,14 +49,30 @@ func (worker *noteWorker) Work(ctx context.Context, job *river.Job[note]) error 
 	})
 }
 
-// errorLog fails the scenario if one of River's background services reports an error.
-type errorLog struct{}
+var reindexed atomic.Bool
 
-func (errorLog) Write(line []byte) (int, error) {
-	if !strings.Contains(string(line), context.Canceled.Error()) {
-		panic(string(line))
+// serviceLog follows River's background services, and fails the scenario if one reports an error.
+type serviceLog struct{}
+
+func (serviceLog) Write(bytes []byte) (int, error) {
+	line := string(bytes)
+	if strings.Contains(line, "level=ERROR") && !strings.Contains(line, context.Canceled.Error()) {
+		panic(line)
 	}
-	return len(line), nil
+	if strings.Contains(line, "Reindexer: Ran successfully") {
+		reindexed.Store(true)
+	}
+	return len(bytes), nil
+}
+
+// onceAtStart replaces midnight as the time at which River rebuilds its indexes.
+type onceAtStart struct{ used atomic.Bool }
+
+func (schedule *onceAtStart) Next(now time.Time) time.Time {
+	if schedule.used.Swap(true) {
+		return now.Add(24 * time.Hour)
+	}
+	return now.Add(time.Second)
 }
 
 type application struct {
@@ -72,11 +89,12 @@ func newApplication(pool *pgxpool.Pool) application {
 		&river.PeriodicJobOpts{RunOnStart: true},
 	)
 	return application{must(river.NewClient(riverpgxv5.New(pool), &river.Config{
-		JobTimeout:   deadline,
-		Logger:       slog.New(slog.NewTextHandler(errorLog{}, &slog.HandlerOptions{Level: slog.LevelError})),
-		PeriodicJobs: []*river.PeriodicJob{periodic},
-		Queues:       map[string]river.QueueConfig{"default": {MaxWorkers: 4}, "serial": {MaxWorkers: 1}},
-		Workers:      workers,
+		JobTimeout:        deadline,
+		Logger:            slog.New(slog.NewTextHandler(serviceLog{}, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		PeriodicJobs:      []*river.PeriodicJob{periodic},
+		Queues:            map[string]river.QueueConfig{"default": {MaxWorkers: 4}, "serial": {MaxWorkers: 1}},
+		ReindexerSchedule: &onceAtStart{},
+		Workers:           workers,
 	})), pool}
 }
 
@@ -166,6 +184,7 @@ func main() {
 	app.enqueue()
 	check(app.Start(ctx))
 	app.work()
+	waitFor(reindexed.Load)
 	check(app.Stop(ctx))
 	app.report()
 

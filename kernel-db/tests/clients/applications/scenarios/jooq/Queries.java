@@ -42,8 +42,9 @@ public final class Queries {
     equal(names(AUTHOR.getUniqueKeys()), List.of("author_name_key"));
     equal(names(BOOK.getChecks()), List.of("book_title_check"));
     equal(Keys.BOOK__BOOK_AUTHOR_ID_FKEY.getKey(), AUTHOR.getPrimaryKey());
-    var order = Indexes.BY_TITLE.getFields().stream().map(key -> key.getName() + key.getOrder());
-    equal(order.toList(), List.of("author_idDEFAULT", "titleDESC"));
+    var order = Indexes.BY_TITLE.getFields().stream().map(key -> key.getOrder().name());
+    equal(order.toList(), List.of("DEFAULT", "DESC"));
+    equal(Indexes.BY_TITLE.getFields().get(1), BOOK.TITLE.desc());
     equal(Domains.PRICE.getDataType().scale(), 2);
     equal(Domains.PRICE.getChecks().size(), 1);
   }
