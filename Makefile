@@ -14,7 +14,7 @@
 #   make quick       unit, SQL-logic and golden tests and a few seeds, on the quick build
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug [TEST_PROFILE=release]
 #   make test-long   the long tier on the release build, in parts [MINUTES=10]
-#                    [PARTS='lint quick release simulator torture kernel clients applications transact mount services slurm upgrade boot report']
+#                    [PARTS='lint quick release simulator torture kernel clients applications transact mount services slurm spark upgrade boot report']
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -72,6 +72,8 @@ ESLINT = NODE_PATH="$(CLIENTS)/eslint/node_modules" "$(CLIENTS)/eslint/node_modu
 PYTHON_TEST = DBOS_BINARY="$(CARGO_TARGET_DIR)/$(TEST_PROFILE)/dbos" "$(CLIENTS)/python/bin/python" -m pytest --quiet services/python
 # The applications of the long tier.
 APPLICATIONS = $(CARGO_TARGET_DIR)/applications
+# The Python environment with Spark, pgjdbc and Ray, for scheduler/examples.
+SPARK = $(CARGO_TARGET_DIR)/spark
 # pjdfstest and fsx for the mount's long tests, and the peers of its benchmark.
 MOUNT_TOOLS = $(CARGO_TARGET_DIR)/mount-tools
 # The test of DBOS Transact for Rust is a crate outside the workspace. The library needs Rust 1.95.
@@ -92,7 +94,7 @@ LINK_BINARY = [ "$(CARGO_TARGET_DIR)" = "$(CURDIR)/target" ] || \
   { mkdir -p target/$1 && ln -sf "$(CARGO_TARGET_DIR)/$1/dbos" target/$1/dbos; }
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
 
-.PHONY: build quick-build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb any-rocksdb setup setup-history setup-check setup-test setup-nextest setup-long setup-applications setup-transact clean
+.PHONY: build quick-build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb any-rocksdb setup setup-history setup-check setup-test setup-nextest setup-long setup-applications setup-transact setup-spark clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -133,6 +135,10 @@ setup-applications:
 
 setup-transact:
 	@nice scripts/build/transact.sh "$(CLIENTS)/transact"
+
+setup-spark:
+	@scripts/build/setup.sh spark
+	@nice scripts/build/spark.sh "$(SPARK)"
 
 rocksdb: setup
 	$(STEP) 'Building RocksDB'
@@ -215,7 +221,7 @@ test: setup-history setup-test setup-nextest $(if $(filter ci,$(TEST_PROFILE)),a
 	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
 	$(RUN_TESTS) $(SIMULATOR)
 
-LONG_PARTS = lint quick release simulator torture kernel clients applications transact mount services slurm upgrade boot report
+LONG_PARTS = lint quick release simulator torture kernel clients applications transact mount services slurm spark upgrade boot report
 PARTS ?= $(LONG_PARTS)
 LONG = $(TEST) --release --no-fail-fast
 RUSTDOC = RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CI_CARGO) doc --no-deps --document-private-items
@@ -276,6 +282,9 @@ long-slurm: long-build
 	"$(CLIENTS)/slurm-tools/bin/pip" install --quiet -r services/dbos/tests/commands/jobs/transcripts/tools/requirements.txt
 	$(LONG) --test commands -- --ignored slurm_commands::long_
 
+long-spark: setup-spark build
+	"$(SPARK)/bin/python" -B scheduler/tests/spark/run.py "$(CARGO_TARGET_DIR)/release/dbos" $(ARGS)
+
 LAST_RELEASE = 26a52e5f
 RELEASED ?= $(CARGO_TARGET_DIR)/released/$(LAST_RELEASE)/release/dbos
 $(CARGO_TARGET_DIR)/released/%/release/dbos: | rocksdb
@@ -325,10 +334,11 @@ repro-publish:
 check: setup-history setup-check any-rocksdb
 	$(STEP) 'Checking formats, scripts, Python and JavaScript'
 	$(CARGO) fmt --all --check
-	shellcheck --severity=warning .ci/run scripts/*/*.sh scripts/package/debian/* services/dbos/tests/commands/boot/*.sh
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	shellcheck --severity=warning .ci/run scripts/*/*.sh scripts/package/debian/* services/dbos/tests/commands/boot/*.sh scheduler/examples/*.sh
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples scheduler/examples scheduler/tests/spark
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples scheduler/examples scheduler/tests/spark
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy-spark" scheduler/examples scheduler/tests/spark
 	cd services/python && "$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy-package" src benchmark.py
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/applications kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard

@@ -78,7 +78,7 @@ def stop_group(process: subprocess.Popen[bytes]) -> None:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--replica", action="store_true", help="this is a task on a worker")
     parser.add_argument("run", help="the name of the run and of its service")
     parser.add_argument("host", help="the launcher's address")

@@ -2,9 +2,9 @@
 # Installs the system packages that a build, or the tests, lack.
 # On Debian and Ubuntu by apt (with sudo when not root); on another system it names what is missing and stops.
 #
-# usage: setup.sh build|check|test|long|applications|dist|budgets|bench-mount|image|boot
+# usage: setup.sh build|check|test|long|applications|spark|dist|budgets|bench-mount|image|boot
 set -euo pipefail
-goal=${1:?usage: setup.sh build|check|test|long|applications|dist|budgets|bench-mount|image|boot}
+goal=${1:?usage: setup.sh build|check|test|long|applications|spark|dist|budgets|bench-mount|image|boot}
 
 # What bindgen loads: libclang.so or libclang-14.so, with or without a version behind. libclang-cpp is another library, which
 # other packages bring alone, as they do the library without its headers.
@@ -63,11 +63,17 @@ if [ "$goal" = long ]; then
   command -v javac >/dev/null || missing+=(default-jdk-headless)
   [ -n "${CLASSPATH:-}" ] || [ -e /usr/share/java/postgresql.jar ] || missing+=(libpostgresql-jdbc-java)
 fi
-[[ $goal != @(test|long|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
+if [ "$goal" = spark ]; then
+  # Maven fetches the JDBC driver, and the test runs in a network namespace.
+  for pair in java:default-jre-headless mvn:maven ip:iproute2; do
+    PATH=$PATH:/usr/sbin command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
+  done
+fi
+[[ $goal != @(test|long|spark|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
 [[ $goal != @(test|long) ]] || command -v faketime >/dev/null || missing+=(faketime)
 [ "$goal" != bench-mount ] || command -v ss >/dev/null || missing+=(iproute2)
 # dist.sh, which the tests run too, derives the dependencies of the .deb with dpkg-shlibdeps.
-[[ $goal == @(build|check|applications|budgets|bench-mount|image|boot) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
+[[ $goal == @(build|check|applications|spark|budgets|bench-mount|image|boot) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
 if [[ $goal == @(image|boot|long) ]]; then
   command -v cpio >/dev/null || missing+=(cpio)
   PATH=$PATH:/usr/sbin:/sbin command -v mke2fs >/dev/null || missing+=(e2fsprogs)

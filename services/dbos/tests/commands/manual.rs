@@ -7,8 +7,14 @@ use std::path::Path;
 use testkit::Home;
 use testkit::manual::{Example, cluster, root};
 
-/// The guides that belong to the tests of the cookbook, of the mount and of the history service.
-const ELSEWHERE: [&str; 4] = ["cookbook.md", "files.md", "file-tables.md", "history.md"];
+/// The guides that belong to the tests of the cookbook, the mount, the history service and Spark.
+const ELSEWHERE: [&str; 5] = [
+    "cookbook.md",
+    "files.md",
+    "file-tables.md",
+    "history.md",
+    "spark.md",
+];
 
 #[test]
 fn the_first_example_of_the_readme_prints_what_it_shows() {
