@@ -30,7 +30,7 @@ HERE = Path(__file__).resolve().parent
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 MASTER_TIMEOUT_S = 120
 CHECK_INTERVAL_S = 2
-RESTARTS_MAX = 3
+FAILURES_MAX = 3
 LOG_LINES = 20
 MEMORY_MIB_MIN = 2048
 # The exit code of `dbos` for a service that does not exist.
@@ -121,6 +121,16 @@ def require_worker(cpus: int, memory_mib: int) -> None:
     raise LaunchError(
         f"no worker has room for --cpus {cpus} and --memory {memory_mib}M: see `dbos job workers`"
     )
+
+
+def keeps_failing(job_id: int) -> bool:
+    """Lost and drained workers do not count, and neither do the old failures of a long run."""
+    query = f"""
+        SELECT attempt FROM sched.attempt
+        WHERE pool = 0 AND job_id = {job_id} AND finished_at > now() - interval '5 minutes'
+          AND cause IN ('exit', 'signal', 'not_started', 'out_of_memory')"""
+    failures = try_dbos("sql", "--json", "-c", query).stdout.splitlines()
+    return len(failures) >= FAILURES_MAX
 
 
 def listen(address: str) -> socket.socket:
@@ -222,7 +232,7 @@ class Run:
         # Another failure, such as a failover, lists no replica and does not end the run.
         replicas = [json.loads(line) for line in listing.stdout.splitlines()]
         none_runs = all(replica["state"] != "running" for replica in replicas)
-        if none_runs and any(replica["restarts"] >= RESTARTS_MAX for replica in replicas):
+        if none_runs and any(keeps_failing(replica["job_id"]) for replica in replicas):
             logs = try_dbos("service", "logs", self.name)
             output = f"{last_lines(logs.stdout)}\n{last_lines(logs.stderr)}".strip()
             raise LaunchError(f"the executors keep failing:\n{output}")

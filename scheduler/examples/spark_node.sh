@@ -25,6 +25,10 @@ case $role in
       --cores "$DBOS_CPUS" --memory "$2" "$1"
     ;;
   driver)
+    # Java ignores TMPDIR. Spark splits this variable into words, with backslashes as escapes.
+    escaped=${TMPDIR//\\/\\\\}
+    escaped=${escaped//\"/\\\"}
+    export SPARK_SUBMIT_OPTS="\"-Djava.io.tmpdir=$escaped\" ${SPARK_SUBMIT_OPTS:-}"
     exec "$SPARK_HOME/bin/spark-submit" "$@"
     ;;
   *)

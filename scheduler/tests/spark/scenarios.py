@@ -143,7 +143,7 @@ def spark_survives_a_killed_worker_and_its_use_shows_in_sql(bed: Testbed) -> Non
 
         wait_for("usage samples", lambda: sampled() >= {f"{service}-0", f"{service}-1"})
         killed = kill_executor_worker(workers, service)
-        # The survivor's task still waits, so the replacement must take the lost one.
+        # The survivor's task still waits, so only the replacement can arrive.
         await_tasks(gate, 3, launcher)
         (gate / "open").touch()
         bed.finish("survivor", launcher, 0)
@@ -244,6 +244,12 @@ def java_missing_on_the_workers_ends_the_run(bed: Testbed) -> None:
     dbos("job", "drain", "node-1", "--undo")
 
 
+def a_failed_master_ends_the_run(bed: Testbed) -> None:
+    command = submit_command("spark", SALES)
+    output = bed.run("master", command, 1, SPARK_MASTER_OPTS="-XX:+NoSuchOption")
+    assert "the master ended with code 1" in output and "NoSuchOption" in output, output
+
+
 def ray_survives_a_killed_worker_and_needs_its_token(bed: Testbed) -> None:
     gate = new_gate(bed, "ray worker")
     with bed.separate_workers(3) as workers:
@@ -276,4 +282,5 @@ SCENARIOS = [
     a_killed_launcher_leaves_nothing,
     a_launcher_in_a_gang_starts_again_after_its_worker_is_killed,
     java_missing_on_the_workers_ends_the_run,
+    a_failed_master_ends_the_run,
 ]
