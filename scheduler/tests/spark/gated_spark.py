@@ -24,7 +24,7 @@ def main(gate_directory: str, directory: str, url: str, table: str) -> None:
     query = "SELECT shop, count(*) AS sales, sum(cents) AS cents FROM sale GROUP BY shop"
     totals = spark.sql(query).repartition(8)
     held = spark.createDataFrame(totals.rdd.mapPartitions(hold), totals.schema)
-    held.write.jdbc(url, table, properties={"driver": "org.postgresql.Driver"})
+    held.write.jdbc(url, table, mode="overwrite", properties={"driver": "org.postgresql.Driver"})
 
 
 if __name__ == "__main__":
