@@ -246,8 +246,8 @@ def java_missing_on_the_workers_ends_the_run(bed: Testbed) -> None:
 
 def a_failed_master_ends_the_run(bed: Testbed) -> None:
     command = submit_command("spark", SALES)
-    output = bed.run("master", command, 1, SPARK_MASTER_OPTS="-XX:+NoSuchOption")
-    assert "the master ended with code 1" in output and "NoSuchOption" in output, output
+    output = bed.run("master", command, 1, SPARK_MASTER_OPTS="-javaagent:absent.jar")
+    assert "the master ended with code 1" in output and "absent.jar" in output, output
 
 
 def ray_survives_a_killed_worker_and_needs_its_token(bed: Testbed) -> None:
