@@ -49,10 +49,11 @@ done
 [[ $goal != @(check|long) ]] || command -v rsync >/dev/null || missing+=(rsync)
 if [ "$goal" = long ]; then
   # MPI programs, and what Debian's Slurm needs as an oracle.
-  for pair in mpichversion:mpich mariadbd:mariadb-server-core mariadb:mariadb-client-core ip:iproute2 mkfs.ext4:e2fsprogs; do
+  for pair in mpichversion:mpich mpirun.openmpi:openmpi-bin mariadbd:mariadb-server-core mariadb:mariadb-client-core ip:iproute2 mkfs.ext4:e2fsprogs; do
     PATH=$PATH:/usr/sbin command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
   done
   compgen -G '/usr/include/*/mpich/mpi.h' >/dev/null || missing+=(libmpich-dev)
+  compgen -G '/usr/lib/*/openmpi/include/mpi.h' >/dev/null || missing+=(libopenmpi-dev)
   # The mount's long tests run these programs, and pjdfstest links libacl.
   for program in git sqlite3; do
     command -v $program >/dev/null || missing+=("$program")

@@ -1,20 +1,23 @@
 //! Starts a step on its nodes, and joins its tasks' streams with those of this process.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::fs::File;
 use std::io::{self, Error, ErrorKind, Write};
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::process::ExitStatusExt;
-use std::process::ExitStatus;
+use std::pin::pin;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use tokio::io::{AsyncRead, AsyncWrite, BufReader, WriteHalf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, interval, sleep, timeout_at};
 
 use super::pmi::Pmi;
+use super::pmix::{self, Machines, Pmix};
 use super::terminal::{self, RawMode};
 use super::wire::{self, Data, Input, Launch, Report, Request, Task};
 
@@ -50,6 +53,10 @@ pub struct Step {
     pub labels: bool,
     pub is_unbuffered: bool,
     pub has_pmi: bool,
+    /// No task starts unless PMIx can be served.
+    pub needs_pmix: bool,
+    /// Each node is a sandbox, and shares no memory with another.
+    pub is_sandboxed: bool,
     /// A failed task ends the others. That is always so while they use MPI.
     pub ends_at_failure: bool,
     pub time_limit: Option<Duration>,
@@ -103,7 +110,36 @@ fn signals() -> io::Result<BoxStream<'static, i32>> {
     Ok(stream::select_all(all).boxed())
 }
 
+/// Runs the PMIx server once it is wanted, and until this future is dropped.
+async fn host_pmix(pmix: &Pmix) -> Infallible {
+    let job = pmix.wanted().await;
+    let mut command = tokio::process::Command::new(dbos_operation::program::RUNNING);
+    command.args(pmix::ARGUMENTS).kill_on_drop(true);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    super::sys::detach(&mut command, false);
+    let mut server = command.spawn();
+    match &mut server {
+        Ok(server) => {
+            if let Some(mut input) = server.stdin.take() {
+                // After an error, the server announces nothing.
+                let _ = input.write_all(&job).await;
+            }
+            if let Some(output) = &mut server.stdout {
+                pmix.read_announcement(output).await;
+            }
+        }
+        Err(error) => pmix.fail(&error.to_string()),
+    }
+    std::future::pending().await
+}
+
 impl Step {
+    fn machines(&self) -> Machines {
+        let ranks = |place: &Place| place.tasks.iter().map(|task| task.rank).collect();
+        let places = self.places.iter().map(|place| (&*place.name, ranks(place)));
+        Machines::of(places, self.is_sandboxed)
+    }
+
     fn size(&self) -> usize {
         self.places.iter().map(|place| place.tasks.len()).sum()
     }
@@ -112,16 +148,25 @@ impl Step {
     /// each that has not succeeded.
     pub async fn run(mut self, failed: &dyn Fn(&str, usize, ExitStatus)) -> io::Result<u8> {
         let mut nodes = self.connect().await?;
-        let pmi = Pmi::new(&uuid::Uuid::new_v4().to_string(), self.size(), false);
-        let (listener, signals) = (TcpListener::bind((nodes.own_ip, 0)).await?, signals()?);
+        let listener = TcpListener::bind((nodes.own_ip, 0)).await?;
+        let address = listener.local_addr()?;
+        let secret = uuid::Uuid::new_v4().to_string();
+        let pmi = Pmi::new(&secret, address, self.machines(), false);
+        let mut pmix_server = pin!(host_pmix(&pmi.pmix));
+        if self.needs_pmix {
+            tokio::select! {
+                port = pmi.pmix.port() => port.map_err(Error::other)?,
+                never = &mut pmix_server => match never {},
+            };
+        }
+        let signals = signals()?;
         for (place, node) in self.places.iter_mut().zip(&mut nodes.requests) {
             for task in place.tasks.iter_mut().filter(|_| self.has_pmi) {
                 task.variables
-                    .push(("PMI_PORT".into(), listener.local_addr()?.to_string()));
+                    .push(("PMI_PORT".into(), address.to_string()));
                 task.variables
                     .push(("PMI_ID".into(), pmi.id_of(task.rank).to_string()));
-                task.variables
-                    .extend(pmi.pmix_variables(task.rank, listener.local_addr()?));
+                task.variables.extend(pmi.pmix.variables(task.rank));
             }
             wire::send(
                 node,
@@ -139,6 +184,7 @@ impl Step {
         let mut code = tokio::select! {
             code = self.follow(&mut nodes, signals, &pmi, failed) => code?,
             never = pmi.serve(&listener) => match never {},
+            never = pmix_server => match never {},
         };
         let abort = pmi
             .abort()

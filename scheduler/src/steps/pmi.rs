@@ -3,13 +3,13 @@
 //! A rank connects to `PMI_PORT`, and names itself by `PMI_ID`. It then sends lines such as
 //! `cmd=put kvsname=dbos key=K value=V`. The ids follow from a secret, so they also keep others out.
 //!
-//! Open MPI speaks only PMIx, and runs alone if it finds no server. The ranks therefore get this port
-//! as their PMIx server too, and a rank that connects in that protocol ends all of them.
+//! Open MPI speaks only [PMIx](super::pmix). Its ranks connect to the same port, and end by the same
+//! rules.
 
 use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -19,21 +19,14 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Barrier, Mutex, watch};
 
+use super::pmix::{Handshake, Machines, Pmix};
+
 const LINE_BYTES_MAX: u64 = 2048;
 const KEYS_PER_RANK_MAX: usize = 256;
-const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
+pub const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// A rank that has crashed gets this long to end the others with its own exit code.
-const EXIT_WAIT: Duration = Duration::from_secs(2);
-/// Each version of PMIx reads the server's address from one of these.
-const PMIX_ADDRESSES: [&str; 4] = [
-    "PMIX_SERVER_URI21",
-    "PMIX_SERVER_URI3",
-    "PMIX_SERVER_URI4",
-    "PMIX_SERVER_URI41",
-];
-const NEEDS_PMIX: &str = "the program needs PMIx, as Open MPI does, so each rank would run alone; \
-    start it with its mpirun in a job of one node, or build it with MPICH";
+pub const EXIT_WAIT: Duration = Duration::from_secs(2);
 
 /// Why all ranks must end.
 #[derive(Clone)]
@@ -44,7 +37,7 @@ pub struct Abort {
 }
 
 impl Abort {
-    fn because(reason: impl Into<String>) -> Self {
+    pub fn because(reason: impl Into<String>) -> Self {
         Self {
             code: 1,
             reason: Some(reason.into()),
@@ -57,6 +50,7 @@ impl Abort {
 }
 
 pub struct Pmi {
+    pub pmix: Pmix,
     first_id: usize,
     size: usize,
     values: Mutex<HashMap<String, String>>,
@@ -83,9 +77,15 @@ async fn read_line(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
 }
 
 impl Pmi {
-    /// `are_apart`: ranks on one machine cannot share memory. Otherwise MPICH compares host names.
-    pub fn new(secret: &str, size: usize, are_apart: bool) -> Self {
+    /// `address` is where the ranks connect. `are_apart`: no two ranks can share memory. Otherwise
+    /// MPICH compares host names.
+    pub fn new(secret: &str, address: SocketAddr, machines: Machines, are_apart: bool) -> Self {
+        let size = machines.size();
         let hash = digest(&SHA256, secret.as_bytes());
+        let first_bytes = hash.as_ref().first_chunk();
+        let first_id = first_bytes.map_or(0, |bytes| u32::from_be_bytes(*bytes) as usize >> 2);
+        let last_bytes = hash.as_ref().last_chunk();
+        let token = last_bytes.map_or(0, |bytes| u128::from_be_bytes(*bytes));
         let mapping = are_apart.then(|| {
             (
                 "PMI_process_mapping".into(),
@@ -93,10 +93,8 @@ impl Pmi {
             )
         });
         Self {
-            first_id: hash
-                .as_ref()
-                .first_chunk()
-                .map_or(0, |bytes| u32::from_be_bytes(*bytes) as usize >> 2),
+            pmix: Pmix::new(format!("dbos-{token:x}"), machines, address, first_id),
+            first_id,
             size,
             values: Mutex::new(mapping.into_iter().collect()),
             barrier: Barrier::new(size),
@@ -114,25 +112,6 @@ impl Pmi {
     /// True if a rank has connected, and none has finalized since. The others then need all ranks.
     pub fn is_used(&self) -> bool {
         self.is_used.load(Ordering::Relaxed)
-    }
-
-    /// What leads a rank that speaks PMIx to `address`. A single rank may run alone.
-    pub fn pmix_variables(&self, rank: usize, address: SocketAddr) -> Vec<(String, String)> {
-        if self.size == 1 {
-            return Vec::new();
-        }
-        let family = if address.is_ipv4() { 4 } else { 6 };
-        let uri = format!("dbos.0;tcp{family}://{address}");
-        let mut variables = Vec::from(PMIX_ADDRESSES.map(|name| (name.into(), uri.clone())));
-        variables.push(("PMIX_NAMESPACE".into(), self.pmix_namespace()));
-        variables.push(("PMIX_RANK".into(), rank.to_string()));
-        // MPICH 5 refuses to choose if it finds the variables of both protocols.
-        variables.push(("MPIR_CVAR_PMI_VERSION".into(), "1".into()));
-        variables
-    }
-
-    fn pmix_namespace(&self) -> String {
-        format!("dbos-{}", self.first_id)
     }
 
     /// Returns once the caller must end all ranks.
@@ -161,14 +140,25 @@ impl Pmi {
             .map(|rank| Abort::unfinalized(*rank))
     }
 
+    /// Returns once a rank needs this server.
+    pub async fn first_rank_entered(&self) {
+        let mut changes = self.active.subscribe();
+        let _ = changes.wait_for(|active| !active.is_empty()).await;
+    }
+
     /// Returns once no rank needs this server.
     pub async fn all_finalized(&self) {
         let _ = self.active.subscribe().wait_for(BTreeSet::is_empty).await;
     }
 
+    /// True if a rank waits for the others.
+    pub fn is_waiting(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) > 0 && !self.active.borrow().is_empty()
+    }
+
     /// Call this after a rank has ended. The others can then never pass a barrier.
     pub fn break_barrier(&self) {
-        if self.waiting.load(Ordering::Relaxed) > 0 {
+        if self.is_waiting() {
             self.end_all(Abort::because(
                 "a rank has ended, and the others wait for it",
             ));
@@ -176,7 +166,7 @@ impl Pmi {
     }
 
     /// The first reason counts.
-    fn end_all(&self, abort: Abort) {
+    pub fn end_all(&self, abort: Abort) {
         self.abort
             .send_modify(|first| _ = first.get_or_insert(abort));
     }
@@ -186,7 +176,7 @@ impl Pmi {
         loop {
             tokio::select! {
                 Some(_) = open.next() => {}
-                accepted = listener.accept(), if open.len() < 2 * self.size + 16 => match accepted {
+                accepted = listener.accept(), if open.len() < 3 * self.size + 16 => match accepted {
                     Ok((stream, _)) => open.push(self.converse(BufReader::new(stream))),
                     Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
                 },
@@ -195,12 +185,17 @@ impl Pmi {
     }
 
     async fn converse(&self, mut stream: BufReader<TcpStream>) -> io::Result<()> {
-        let greeting = tokio::time::timeout(GREETING_TIMEOUT, self.greeting(&mut stream)).await??;
-        let Some(greeting) = greeting else {
-            self.end_all(Abort::because(NEEDS_PMIX));
-            // After a close, the rank would go on alone.
-            return std::future::pending().await;
-        };
+        let handshake = Handshake::read(&mut stream, self.pmix.namespace());
+        if let Some(handshake) = tokio::time::timeout(GREETING_TIMEOUT, handshake).await?? {
+            if handshake.rank >= self.size {
+                return Err(io::ErrorKind::PermissionDenied.into());
+            }
+            self.enter(handshake.rank);
+            // Its first fence will need all ranks. As a barrier, that wait can be broken.
+            tokio::join!(self.pass_barrier(), self.relay(stream, &handshake));
+            return Ok(());
+        }
+        let greeting = tokio::time::timeout(GREETING_TIMEOUT, read_line(&mut stream)).await??;
         let rank = field(&greeting, "pmiid")
             .parse()
             .ok()
@@ -208,8 +203,7 @@ impl Pmi {
         let rank = rank
             .filter(|rank| *rank < self.size)
             .ok_or(io::ErrorKind::PermissionDenied)?;
-        self.is_used.store(true, Ordering::Relaxed);
-        self.active.send_modify(|active| _ = active.insert(rank));
+        self.enter(rank);
         let mut has_finalized = false;
         let mut response = Some(format!(
             "initack\ncmd=set size={}\ncmd=set rank={rank}\ncmd=set debug=0",
@@ -229,28 +223,52 @@ impl Pmi {
             response = self.respond(&line).await;
         }
         drop(stream);
-        if !has_finalized && self.size > 1 {
-            tokio::time::sleep(EXIT_WAIT).await;
-            self.end_all(Abort::unfinalized(rank));
+        if !has_finalized {
+            self.miss_finalize(rank).await;
         }
         Ok(())
     }
 
-    /// The first line of PMI 1, or None for a rank that speaks PMIx.
-    async fn greeting(&self, stream: &mut BufReader<TcpStream>) -> io::Result<Option<String>> {
-        if stream.fill_buf().await?.starts_with(b"c") {
-            return read_line(stream).await.map(Some);
+    fn enter(&self, rank: usize) {
+        self.is_used.store(true, Ordering::Relaxed);
+        self.active.send_modify(|active| _ = active.insert(rank));
+    }
+
+    async fn miss_finalize(&self, rank: usize) {
+        if self.size > 1 {
+            tokio::time::sleep(EXIT_WAIT).await;
+            self.end_all(Abort::unfinalized(rank));
         }
-        // Its binary handshake has the namespace as a C string.
-        let namespace = self.pmix_namespace() + "\0";
-        let mut handshake = stream.take(LINE_BYTES_MAX);
-        let mut bytes = Vec::new();
-        while handshake.read_until(0, &mut bytes).await? > 0 {
-            if bytes.ends_with(namespace.as_bytes()) {
-                return Ok(None);
-            }
+    }
+
+    async fn pass_barrier(&self) {
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        if self.barrier.wait().await.is_leader() {
+            self.waiting.fetch_sub(self.size, Ordering::Relaxed);
         }
-        Err(io::ErrorKind::PermissionDenied.into())
+    }
+
+    /// Serves a rank that speaks PMIx.
+    async fn relay(&self, mut stream: BufReader<TcpStream>, handshake: &Handshake) {
+        let rank = handshake.rank;
+        let relayed = async {
+            let port = self.pmix.port().await?;
+            let refused = |error| format!("the PMIx server has not accepted rank {rank}: {error}");
+            let server = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await;
+            let relayed = handshake.relay(&mut stream, server.map_err(refused)?);
+            relayed.await.map_err(refused)
+        };
+        // After a close, a rank goes on alone. That is right only for a single one.
+        if let Err(reason) = relayed.await
+            && self.size > 1
+        {
+            self.end_all(Abort::because(reason));
+            return std::future::pending().await;
+        }
+        drop(stream);
+        if self.active.borrow().contains(&rank) {
+            self.miss_finalize(rank).await;
+        }
     }
 
     /// None closes the connection: as for spawning and name services.
@@ -273,10 +291,7 @@ impl Pmi {
                 None => "get_result rc=-1 msg=key_not_found value=unknown".into(),
             },
             "barrier_in" => {
-                self.waiting.fetch_add(1, Ordering::Relaxed);
-                if self.barrier.wait().await.is_leader() {
-                    self.waiting.fetch_sub(self.size, Ordering::Relaxed);
-                }
+                self.pass_barrier().await;
                 "barrier_out".into()
             }
             "abort" => {

@@ -68,11 +68,7 @@ impl Allocation {
                 .map(|names| (GANG_WORKERS.into(), names)),
         );
         if steps == Steps::Client || order.id.task_index > 0 {
-            let program = if self.is_sandboxed {
-                format!("{PROGRAMS}/dbos")
-            } else {
-                dbos_operation::program::RUNNING.into()
-            };
+            let program = program(self.is_sandboxed);
             start.command = vec![program, "slurm".into(), "serve".into()];
             (start.script, start.script_mode) = (None, ScriptMode::Utf8);
             (start.stdin, start.stdout, start.stderr) = (None, None, None);
@@ -125,6 +121,15 @@ impl Allocation {
         start
             .variables
             .extend(own.into_iter().map(|(name, value)| (name.into(), value)));
+    }
+}
+
+/// The path under which a task finds `dbos`.
+pub fn program(is_sandboxed: bool) -> String {
+    if is_sandboxed {
+        format!("{PROGRAMS}/dbos")
+    } else {
+        dbos_operation::program::RUNNING.into()
     }
 }
 

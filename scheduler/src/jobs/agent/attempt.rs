@@ -301,10 +301,11 @@ async fn supervise(
             pmi_port: None,
         });
     };
+    let member_with_task = member.as_ref().map(|member| (member, start.clone()));
     let watch_health = async {
-        match (&probe, &member) {
+        match (&probe, member_with_task) {
             (Some(probe), _) => probe.watch(context, report).await,
-            (_, Some(member)) => member.serve(context).await,
+            (_, Some((member, task))) => member.serve(context, task).await,
             _ => pending().await,
         }
     };

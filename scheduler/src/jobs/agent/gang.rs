@@ -1,32 +1,50 @@
-//! Lets the members of a gang find each other: PyTorch's variables, and PMI for MPICH.
+//! Lets the members of a gang find each other: PyTorch's variables, and PMI and PMIx for MPI.
 //!
 //! The worker of rank 0 runs the PMI server, and stores its port. MPICH tries to connect only once, and
 //! a member may start before that server. So each other worker has a proxy that waits for the port.
+//!
+//! The worker of rank 0 also starts the PMIx server when a rank needs it. That process loads a library
+//! that the job may choose, so it runs as the job does: with its user, its limits and its sandbox.
 
 use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::allocation::variable;
 use super::attempt::{Context, Event};
 use super::order::{AttemptId, Order};
 use crate::jobs::variables::PARALLEL_NAMES;
-use crate::runner::Start;
-use crate::steps::pmi::Pmi;
+use crate::runner::{Output, Start};
+use crate::steps::pmi::{Abort, EXIT_WAIT, GREETING_TIMEOUT, Pmi};
+use crate::steps::pmix::{self, Handshake, Machines};
 
 const POLL: Duration = Duration::from_millis(20);
+/// How often ranks that wait make the worker look for a member that has ended.
+const MEMBERS_POLL: Duration = Duration::from_secs(1);
 const CONNECTIONS_MAX: usize = 16;
 const PORT: &str = "SELECT pmi_port FROM sched.running \
     WHERE pool = $1 AND job_id = $2 AND task_index = 0 AND attempt = $3";
+const MEMBERS: &str = "SELECT count(*) AS members FROM sched.running \
+    WHERE pool = $1 AND job_id = $2 AND attempt = $3";
 
 pub struct Member {
     id: AttemptId,
+    size: usize,
     first_host: String,
     listener: TcpListener,
     pub pmi: Pmi,
+}
+
+fn machines(peers: &[&str], is_sandboxed: bool) -> Machines {
+    let hosts = peers
+        .iter()
+        .map(|peer| peer.rsplit_once(':').unwrap_or_default().0);
+    let places = hosts.enumerate().map(|(rank, host)| (host, vec![rank]));
+    Machines::of(places, is_sandboxed)
 }
 
 impl Member {
@@ -69,10 +87,12 @@ impl Member {
                 pmi_port: Some(address.port()),
             });
         }
-        let pmi = Pmi::new(&key, peers.len(), is_sandboxed);
-        start
-            .variables
-            .extend(pmi.pmix_variables(id.task_index as usize, address));
+        let pmi = Pmi::new(&key, address, machines(&peers, is_sandboxed), is_sandboxed);
+        // A single rank may run alone.
+        if peers.len() > 1 {
+            let variables = pmi.pmix.variables(id.task_index as usize);
+            start.variables.extend(variables);
+        }
         let (rank, size) = (&*id.task_index.to_string(), &*peers.len().to_string());
         let (address, pmi_id) = (
             &*address.to_string(),
@@ -89,15 +109,21 @@ impl Member {
         }
         Ok(Self {
             id,
+            size: peers.len(),
             first_host: host.into(),
             listener,
             pmi,
         })
     }
 
-    pub async fn serve(&self, context: &Context) -> Infallible {
+    /// `task` is what the member runs.
+    pub async fn serve(&self, context: &Context, task: Start) -> Infallible {
         if self.id.task_index == 0 {
-            return self.pmi.serve(&self.listener).await;
+            return tokio::select! {
+                never = self.pmi.serve(&self.listener) => never,
+                never = self.host_pmix(context, task) => never,
+                never = self.watch_members(context) => never,
+            };
         }
         let mut open = FuturesUnordered::new();
         loop {
@@ -111,7 +137,86 @@ impl Member {
         }
     }
 
-    async fn forward(&self, context: &Context, mut task: TcpStream) -> io::Result<()> {
+    /// Runs the PMIx server once it is wanted. Its runner kills it when this future is dropped.
+    async fn host_pmix(&self, context: &Context, task: Start) -> Infallible {
+        let pmix = &self.pmi.pmix;
+        let job = pmix.wanted().await;
+        let mut command = vec![super::allocation::program(task.sandbox.is_some())];
+        command.extend(pmix::ARGUMENTS.map(Into::into));
+        let mut start = Start {
+            stdin: None,
+            input: Some(job),
+            stdout: None,
+            time_limit: None,
+            ..task.health_check(command)
+        };
+        if let Some(sandbox) = &mut start.sandbox {
+            sandbox.service = None;
+        }
+        match context.runners.take(Output::Piped, &start) {
+            Ok(mut runner) => {
+                let announced = async {
+                    if let Some(pipes) = &mut runner.pipes {
+                        pmix.read_announcement(&mut pipes.stdout).await;
+                    }
+                    std::future::pending::<Infallible>().await
+                };
+                let lease = context.lease.clone();
+                let ended = tokio::select! {
+                    ended = runner.link.run(start, lease, std::future::pending()) => ended,
+                    never = announced => match never {},
+                };
+                pmix.fail(ended.detail.as_deref().unwrap_or("it has ended"));
+            }
+            Err(error) => pmix.fail(&error.to_string()),
+        }
+        std::future::pending().await
+    }
+
+    /// A member that succeeds without MPI would leave the other ranks waiting.
+    async fn watch_members(&self, context: &Context) -> Infallible {
+        let params: dbos_client::Params<'_> = &[&self.id.job_id, &self.id.attempt];
+        loop {
+            self.pmi.first_rank_entered().await;
+            tokio::time::sleep(MEMBERS_POLL).await;
+            if self.pmi.is_waiting()
+                && let Ok(rows) = context.jobs.query(MEMBERS, params).await
+                && rows.iter().any(|row| row["members"] != self.size)
+            {
+                // If that member has failed, the scheduler stops this one first.
+                tokio::time::sleep(EXIT_WAIT).await;
+                self.pmi.break_barrier();
+            }
+        }
+    }
+
+    async fn forward(&self, context: &Context, task: TcpStream) -> io::Result<()> {
+        let mut task = BufReader::new(task);
+        let handshake = Handshake::read(&mut task, self.pmi.pmix.namespace());
+        let Some(handshake) = tokio::time::timeout(GREETING_TIMEOUT, handshake).await?? else {
+            let mut server = self.connect(context).await?;
+            let copied = tokio::io::copy_bidirectional(&mut task, &mut server).await;
+            return copied.map(drop);
+        };
+        let relayed = async {
+            handshake
+                .relay(&mut task, self.connect(context).await?)
+                .await
+        };
+        if relayed.await.is_err() {
+            // If rank 0 has failed, the scheduler stops this member first.
+            tokio::time::sleep(EXIT_WAIT).await;
+            self.pmi.end_all(Abort::because(
+                "rank 0 has ended, or its worker is too old to serve PMIx",
+            ));
+            // After a close, the rank would go on alone.
+            return std::future::pending().await;
+        }
+        Ok(())
+    }
+
+    /// Connects to the worker of rank 0.
+    async fn connect(&self, context: &Context) -> io::Result<TcpStream> {
         let params: dbos_client::Params<'_> = &[&self.id.job_id, &self.id.attempt];
         let port = loop {
             let rows = context
@@ -126,9 +231,6 @@ impl Member {
                 None => tokio::time::sleep(POLL).await,
             }
         };
-        let mut server = TcpStream::connect((&*self.first_host, port)).await?;
-        tokio::io::copy_bidirectional(&mut task, &mut server)
-            .await
-            .map(drop)
+        TcpStream::connect((&*self.first_host, port)).await
     }
 }

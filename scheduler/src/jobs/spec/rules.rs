@@ -13,6 +13,13 @@ use crate::runner::FILES;
 const POOL_RULE: &str = include_str!("../../../sql/sandbox/pool_rule.sql");
 const ROLE_RULE: &str = include_str!("../../../sql/sandbox/role_rule.sql");
 
+impl Jobs {
+    /// True if a rule puts the caller's jobs into the sandbox.
+    pub async fn has_sandbox_rule(&self) -> Result<bool> {
+        Ok(!rules(self).await?.is_empty())
+    }
+}
+
 impl JobSpec {
     /// Prints a note if the job will run in a sandbox that it has not asked for.
     pub async fn tell_of_rules(&self, jobs: &Jobs) {

@@ -58,6 +58,8 @@ SUBMISSION_VARIABLES = (
     "OMPI_MCA_orte_set_default_slots",
     "PRTE_MCA_prte_set_default_slots",
 )
+# Prefixes of the variables that describe the submitting task's own rank.
+RANK_VARIABLES = ("PMI_", "PMIX_", "OMPI_MCA_schizo")
 # The variables of a gang's member.
 PARALLEL_NAMES = (
     "RANK",
@@ -106,7 +108,7 @@ def _belongs_to_task(name: str) -> bool:
         return "DBOS_INSTANCE" in os.environ
     if name in PARALLEL_NAMES and "DBOS_GANG_RANK" in os.environ:
         return True
-    if name in SLURM_NAMES or name.startswith((*SUBMISSION_VARIABLES, "PMI_", "PMIX_")):
+    if name in SLURM_NAMES or name.startswith((*SUBMISSION_VARIABLES, *RANK_VARIABLES)):
         return "DBOS_JOB_ID" in os.environ
     return name.startswith(WORKER_VARIABLES)
 

@@ -47,13 +47,23 @@ pub enum SlurmCommand {
     /// Run the steps of a job on one worker, which uses this internally
     #[command(hide = true)]
     Serve,
+    /// Serve PMIx to the ranks of a step or a gang, which use this internally
+    #[command(hide = true)]
+    Pmix,
 }
 
 pub fn run(command: SlurmCommand) -> Result<()> {
-    let SlurmCommand::Env { target, json } = command else {
-        dbos_operation::inherited::restore_open_files();
-        return block_on(async { std::process::exit(scheduler::steps::serve().await?.into()) });
-    };
+    match command {
+        SlurmCommand::Env { target, json } => print_environment(&target, json),
+        SlurmCommand::Serve => {
+            dbos_operation::inherited::restore_open_files();
+            block_on(async { std::process::exit(scheduler::steps::serve().await?.into()) })
+        }
+        SlurmCommand::Pmix => Ok(scheduler::steps::serve_pmix(std::io::stdout())?),
+    }
+}
+
+fn print_environment(target: &TargetArgs, json: bool) -> Result<()> {
     let folder = folder(program::path()?, true)?.display().to_string();
     let value = target
         .url

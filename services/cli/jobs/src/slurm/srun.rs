@@ -10,7 +10,7 @@ use dbos_operation::{Failure, Result};
 use scheduler::jobs::slurm;
 use scheduler::jobs::spec::sbatch::{MALFORMED, Options, values};
 use scheduler::jobs::spec::{Environment, JobSpec, Limits, with_user};
-use scheduler::steps::{Input, Launch, Place, Step, Task};
+use scheduler::steps::{Input, Launch, Place, Step, Task, is_rank_variable};
 
 use super::layout::{Allocation, Layout};
 use crate::jobs::interactive::{Granted, with_job};
@@ -37,7 +37,12 @@ pub async fn run(options: Options) -> Result<u8> {
                     .unwrap_or_default(),
             ],
         ),
-        ("mpi", vec!["none", "pmi", "pmi2"]),
+        (
+            "mpi",
+            vec![
+                "none", "pmi", "pmi2", "pmix", "pmix_v2", "pmix_v3", "pmix_v4", "pmix_v5",
+            ],
+        ),
         ("wait", vec!["0"]),
     ];
     let unmet = conditional
@@ -71,6 +76,7 @@ pub async fn run(options: Options) -> Result<u8> {
             Step {
                 launch,
                 time_limit,
+                is_sandboxed: super::variable("DBOS_SANDBOX").is_some(),
                 ..Step::default()
             },
         )
@@ -82,6 +88,7 @@ pub async fn run(options: Options) -> Result<u8> {
 async fn in_own_job(mut options: Options) -> Result<u8> {
     let (jobs, spec) = super::sbatch::prepare(&options, None).await?;
     let (task, name) = (spec.task.clone(), spec.name.clone());
+    let is_sandboxed = spec.gang > Some(1) && jobs.has_sandbox_rule().await?;
     // The job has applied these, and its nodes have other names inside.
     options
         .values
@@ -116,6 +123,7 @@ async fn in_own_job(mut options: Options) -> Result<u8> {
                     owns_job: true,
                     ..Launch::default()
                 },
+                is_sandboxed,
                 ..Step::default()
             },
         )
@@ -136,7 +144,7 @@ fn inherited(options: &Options) -> Result<Launch> {
     };
     let kept = std::env::vars_os().filter(|(name, _)| {
         let name = name.as_encoded_bytes();
-        is_kept(name) && !name.starts_with(b"PMI_") && !name.starts_with(b"PMIX_")
+        is_kept(name) && !is_rank_variable(name)
     });
     Ok(Launch {
         cwd: Some(std::path::absolute(options.get("chdir").unwrap_or("."))?),
@@ -325,6 +333,9 @@ async fn start(options: &Options, job: &Allocation, mut step: Step) -> Result<u8
         labels: options.has("label"),
         is_unbuffered: options.has("unbuffered"),
         has_pmi: options.get("mpi") != Some("none"),
+        needs_pmix: options
+            .get("mpi")
+            .is_some_and(|kind| kind.starts_with("pmix")),
         ends_at_failure: options
             .get("kill-on-bad-exit")
             .is_some_and(|own| own != "0"),

@@ -38,6 +38,12 @@ fn long_mpich_sums_over_two_workers() {
 
 #[test]
 #[ignore = "make test-long PARTS=slurm"]
+fn long_open_mpi_gets_its_ranks_through_pmix() {
+    play("open_mpi");
+}
+
+#[test]
+#[ignore = "make test-long PARTS=slurm"]
 fn long_tools_run_with_their_slurm_settings() {
     play("slurm_tools");
 }
