@@ -41,6 +41,8 @@ pub const SERVICE: Service = Service {
         "sched.backlog",
         "sched.slurm_id",
         "sched.issued",
+        "sched.task_dependency",
+        "sched.task_backlog",
     ],
     migrations: &[
         FILES[1],
@@ -58,6 +60,7 @@ pub const SERVICE: Service = Service {
         sql!("0013_hooks.sql"),
         sql!("0014_quiet_workers.sql"),
         sql!("0015_serializable.sql"),
+        sql!("0016_array_tasks.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -72,6 +75,7 @@ pub const SERVICE: Service = Service {
         sql!("jobs/machines.sql"),
         sql!("jobs/lanes.sql"),
         sql!("jobs/dependencies.sql"),
+        sql!("jobs/task_dependencies.sql"),
         sql!("jobs/backlog.sql"),
         sql!("jobs/lifecycle.sql"),
         sql!("jobs/slurm_ids.sql"),
@@ -83,6 +87,7 @@ pub const SERVICE: Service = Service {
         sql!("jobs/atomic.sql"),
         sql!("jobs/inputs.sql"),
         sql!("jobs/dispatch.sql"),
+        sql!("jobs/gang_arrays.sql"),
         sql!("jobs/workers.sql"),
         sql!("jobs/quiet.sql"),
         sql!("jobs/output.sql"),
@@ -135,6 +140,7 @@ pub const ACCESS: Service = Service {
         sql!("access/0008_quota_roles.sql"),
         sql!("access/0009_rollback.sql"),
         sql!("access/0010_hooks.sql"),
+        sql!("access/0011_array_tasks.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),

@@ -76,6 +76,19 @@ BEGIN
 END
 $$;
 
+-- A1. The array's owner may be none, or a role whose name another role has taken since.
+CREATE OR REPLACE FUNCTION sched.inherit_owner(in_pool int4, in_job_id int8, in_array_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    holder text := (SELECT j.owner FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_array_id);
+    id     int8 := (SELECT o.role_id FROM sched.job_owner o
+                    WHERE o.pool = in_pool AND o.job_id = in_array_id);
+BEGIN
+    UPDATE sched.job j SET owner = holder WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    UPDATE sched.job_owner o SET role_id = id WHERE o.pool = in_pool AND o.job_id = in_job_id;
+END
+$$;
+
 -- A1: an update cannot change the key "user".
 CREATE OR REPLACE FUNCTION sched.authorize_service(
     in_pool int4, in_proof uuid, in_name text, in_update jsonb)

@@ -181,6 +181,9 @@ BEGIN
     IF j.throttle IS NOT NULL THEN
         PERFORM sched.apply_throttle(in_pool, in_job_id);
     END IF;
+    IF j.kind = 'array' AND outcome <> 'pending' THEN
+        PERFORM sched.defer_task_followers(in_pool, in_job_id, in_task_index, in_task_index);
+    END IF;
     IF j.failures_left <= (outcome = 'failed')::int4 THEN
         PERFORM sched.drop_unstarted(in_pool, in_job_id, 'aborted')
         WHERE NOT sched.is_being_dropped(in_pool, in_job_id);

@@ -61,6 +61,9 @@ BEGIN
     UPDATE sched.job j SET cancelled = j.cancelled + dropped * (in_state = 'cancelled')::int4,
                            aborted = j.aborted + dropped * (in_state = 'aborted')::int4
     WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    IF dropped > 0 THEN
+        PERFORM sched.defer_task_followers(in_pool, in_job_id, 0, 9223372036854775807);
+    END IF;
     UPDATE sched.pool p SET reserved_job_id = NULL
     WHERE p.pool = in_pool AND p.reserved_job_id = in_job_id;
     RETURN entries;
@@ -68,12 +71,13 @@ END
 $$;
 
 -- The queue accounts for all unstarted tasks of such an array. Its rows in sched.task, which may be
--- millions, then need no scan.
+-- millions, then need no scan. That does not hold if its tasks wait for corresponding ones.
 CREATE OR REPLACE FUNCTION sched.is_started_array(in_pool int4, in_job_id int8)
 RETURNS bool LANGUAGE plpgsql AS $$
 BEGIN
     RETURN EXISTS (SELECT 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id
-                   AND j.kind = 'array' AND j.started_at IS NOT NULL);
+                   AND j.kind = 'array' AND j.started_at IS NOT NULL
+                   AND (j.conditions -> 'after_corresponding' <> '[]') IS NOT TRUE);
 END
 $$;
 
@@ -93,7 +97,9 @@ BEGIN
         END IF;
         EXIT WHEN budget <= 0;
         DELETE FROM sched.backlog x WHERE x.pool = in_pool AND x.job_id = b.job_id;
-        IF b.drop_as IS NULL THEN
+        IF b.job_id = 0 THEN
+            used := sched.advance_task_backlog(in_pool, in_now, budget);
+        ELSIF b.drop_as IS NULL THEN
             used := sched.resolve_followers(in_pool, in_now, b.job_id, b.last_follower, budget);
         ELSE
             used := sched.drop_unstarted(in_pool, b.job_id, b.drop_as);

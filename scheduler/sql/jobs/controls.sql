@@ -23,7 +23,8 @@ BEGIN
         'time_limit_s', 'retries', 'cpus', 'memory']);
     SELECT * INTO c FROM jsonb_to_record(in_changes) AS x (name text, comment text, priority int4,
         throttle int4, at timestamptz, time_limit_s float8, retries int4, cpus int4, memory int8);
-    SELECT x.kind, x.tasks, s.controls, q.priority, q.cpus INTO j FROM sched.job x
+    SELECT x.kind, CASE x.kind WHEN 'gang' THEN x.tasks ELSE coalesce(x.members, 1) END AS members,
+           s.controls, q.priority, q.cpus INTO j FROM sched.job x
     JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0
     LEFT JOIN sched.quota q ON q.pool = in_pool AND q.user_name = sched.quota_key(in_pool, x.user_name)
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
@@ -40,7 +41,7 @@ BEGIN
         (c.cpus IS NULL OR NOT j.controls ? 'slurm', 'the cpus of a job from sbatch are fixed'),
         (c.memory BETWEEN 0 AND 1000000000000000000, 'memory must be a number of bytes')
     ) AS x (holds, message) WHERE NOT x.holds;
-    IF c.priority > j.priority OR c.cpus * (CASE j.kind WHEN 'gang' THEN j.tasks ELSE 1 END) > j.cpus THEN
+    IF c.priority > j.priority OR c.cpus * j.members > j.cpus THEN
         RAISE EXCEPTION 'the change exceeds the quota % of the job''s user',
             CASE WHEN c.priority > j.priority THEN 'priority' ELSE 'cpus' END USING ERRCODE = '53400';
     END IF;
@@ -64,6 +65,7 @@ BEGIN
     PERFORM sched.require(false, 'an interactive job cannot run again') FROM sched.step s
     WHERE in_action = 'requeue' AND s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0
       AND s.controls ->> 'steps' = 'client';
+    PERFORM sched.refuse_ended_gang(in_pool, in_job_id) WHERE in_action = 'requeue';
     IF (CASE in_action WHEN 'requeue' THEN j.started_at IS NULL WHEN 'signal' THEN j.state <> 'running'
                        WHEN 'cancel tasks' THEN false ELSE j.finished_at IS NOT NULL END) THEN
         RAISE EXCEPTION 'cannot % job %, whose state is %', in_action, in_job_id, j.state
@@ -121,6 +123,7 @@ DECLARE
     q record;
 BEGIN
     UPDATE sched.pool p SET reserved_job_id = NULL WHERE p.pool = in_pool AND p.reserved_job_id = in_job_id;
+    PERFORM sched.control_gangs(in_pool, in_now, in_job_id, in_action, in_arguments);
     IF in_action = 'modify' THEN
         PERFORM sched.apply_changes(in_pool, in_job_id, in_arguments);
     ELSIF in_action IN ('hold', 'release') THEN

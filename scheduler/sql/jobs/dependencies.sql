@@ -22,6 +22,9 @@ BEGIN
         SELECT 1 FROM sched.job b WHERE b.pool = in_pool AND b.job_id = a
         AND b.finished_at IS NOT NULL AND sched.meets(b.state, kinds ->> a::text))
     ON CONFLICT DO NOTHING;
+    IF kinds ? 'after_tasks' THEN
+        PERFORM sched.add_task_dependencies(in_pool, in_job_id, kinds);
+    END IF;
 END
 $$;
 
@@ -84,12 +87,18 @@ DECLARE
     j     record;
     ready int8;
 BEGIN
-    SELECT x.kind, x.not_before,
+    SELECT x.kind, x.not_before, x.conditions ? 'after_tasks' AS names_tasks,
            x.conditions -> 'singleton' = 'true' AND x.started_at IS NULL AS awaits_namesakes
     INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.finished_at IS NULL;
     IF NOT FOUND THEN
         RETURN;
-    ELSIF j.awaits_namesakes THEN
+    ELSIF j.names_tasks THEN
+        PERFORM sched.resolve_task_dependencies(in_pool, in_now, in_job_id);
+        IF sched.awaits_task(in_pool, in_job_id) THEN
+            RETURN;
+        END IF;
+    END IF;
+    IF j.awaits_namesakes THEN
         IF sched.follow_namesake(in_pool, in_job_id) THEN
             RETURN;
         END IF;
@@ -113,19 +122,23 @@ CREATE OR REPLACE FUNCTION sched.abort_job(
     in_pool int4, in_now timestamptz, in_job_id int8, in_cause_id int8)
 RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
-    topic   text;
-    changed int4;
+    topic    text;
+    is_array bool;
+    changed  int4;
 BEGIN
     UPDATE sched.job j SET state = 'aborted', aborted = j.tasks - j.cancelled, finished_at = in_now,
                            aborted_by = in_cause_id
     WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NULL
-    RETURNING j.notify INTO topic;
+    RETURNING j.notify, j.kind = 'array' INTO topic, is_array;
     IF NOT FOUND THEN
         RETURN 0;
     END IF;
     UPDATE sched.task t SET state = 'aborted'
     WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.state <> 'cancelled';
     GET DIAGNOSTICS changed = ROW_COUNT;
+    IF is_array THEN
+        PERFORM sched.defer_task_followers(in_pool, in_job_id, 0, 9223372036854775807);
+    END IF;
     IF topic IS NOT NULL THEN
         PERFORM sched.add_notice(in_pool, in_job_id);
     END IF;

@@ -72,6 +72,37 @@ BEGIN
 END
 $$;
 
+-- True unless all members of a queue entry's gang can start now.
+CREATE OR REPLACE FUNCTION sched.lacks_room(
+    in_pool int4, in_alive timestamptz, in_job_id int8, in_task_index int8, in_shard int4, in_late bool)
+RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    q      record;
+    usable int4[];
+BEGIN
+    SELECT * INTO q FROM sched.queue x
+    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index;
+    IF q.is_restricted THEN
+        usable := sched.allowed_workers(in_pool, in_job_id, in_task_index);
+    END IF;
+    RETURN (
+        SELECT coalesce(sum(least(m.slots,
+            CASE WHEN m.budget_id IS NOT NULL THEN
+                sched.shared_slots(in_pool, m.budget_id, q.cpus, q.memory, in_job_id) END,
+            CASE WHEN in_late THEN sched.spare_slots(in_pool, m.id, q.cpus, q.memory, q.resources) END
+        )), 0) < q.members FROM (
+            SELECT coalesce(w.budget_id, w.worker_id) AS id, max(w.budget_id) AS budget_id,
+                   sum(sched.slots(w.free_cpus, w.free_memory, w.free_resources,
+                                   q.cpus, q.memory, q.resources)) AS slots
+            FROM sched.worker w
+            WHERE w.pool = in_pool AND w.state = 'ready' AND w.free_cpus >= q.cpus
+              AND w.lease_until >= in_alive AND (q.labels IS NULL OR w.labels @> q.labels)
+              AND (in_shard IS NULL OR in_shard = ANY (w.shards))
+              AND (usable IS NULL OR w.worker_id = ANY (usable))
+            GROUP BY 1) m);
+END
+$$;
+
 -- Starts up to in_limit tasks of one queue entry; of a gang, all or none. `blocked` says that a
 -- task is left for want of room.
 CREATE OR REPLACE FUNCTION sched.start_entry(
@@ -94,13 +125,18 @@ BEGIN
     IF NOT FOUND THEN
         RETURN;
     END IF;
-    SELECT x.kind, least(x.throttle - x.running, sched.quota_slots(in_pool, q.user_name, q.cpus))
-               AS allowed,
+    SELECT x.kind, x.members, least((x.throttle - x.running) * q.members,
+                                    sched.quota_slots(in_pool, q.user_name, q.cpus)) AS allowed,
            CASE WHEN x.cancelled_at IS NOT NULL OR x.failed >= x.max_failures
                 THEN sched.is_being_dropped(in_pool, in_job_id) END AS is_dropped,
            CASE x.kind WHEN 'array' THEN x.slurm_origin END AS slurm_origin
     INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     IF j.allowed < q.members OR j.is_dropped THEN
+        RETURN;
+    ELSIF j.members IS NOT NULL THEN
+        SELECT g.started, g.blocked INTO started, blocked
+        FROM sched.start_gangs(in_pool, in_now, in_alive, in_job_id, in_task_index, in_estimate_s,
+                               in_placement, in_shard, in_late, in_limit) g;
         RETURN;
     END IF;
     wanted := CASE j.kind WHEN 'gang' THEN q.members ELSE least(q.tasks, j.allowed, in_limit) END;
@@ -108,20 +144,7 @@ BEGIN
         usable := sched.allowed_workers(in_pool, in_job_id, in_task_index);
     END IF;
     IF q.members > 1 THEN
-        SELECT coalesce(sum(least(m.slots,
-            CASE WHEN m.budget_id IS NOT NULL THEN
-                sched.shared_slots(in_pool, m.budget_id, q.cpus, q.memory, in_job_id) END,
-            CASE WHEN in_late THEN sched.spare_slots(in_pool, m.id, q.cpus, q.memory, q.resources) END
-        )), 0) < q.members INTO blocked FROM (
-            SELECT coalesce(w.budget_id, w.worker_id) AS id, max(w.budget_id) AS budget_id,
-                   sum(sched.slots(w.free_cpus, w.free_memory, w.free_resources,
-                                   q.cpus, q.memory, q.resources)) AS slots
-            FROM sched.worker w
-            WHERE w.pool = in_pool AND w.state = 'ready' AND w.free_cpus >= q.cpus
-              AND w.lease_until >= in_alive AND (q.labels IS NULL OR w.labels @> q.labels)
-              AND (in_shard IS NULL OR in_shard = ANY (w.shards))
-              AND (usable IS NULL OR w.worker_id = ANY (usable))
-            GROUP BY 1) m;
+        blocked := sched.lacks_room(in_pool, in_alive, in_job_id, in_task_index, in_shard, in_late);
     END IF;
     WHILE started < wanted AND NOT blocked LOOP
         chosen := sched.choose_worker(in_pool, in_alive, in_placement, in_shard, in_late,

@@ -12,6 +12,7 @@ BEGIN
     WHERE j.pool = in_pool AND j.finished_at IS NOT NULL AND j.finished_at < cutoff
       AND NOT EXISTS (SELECT 1 FROM sched.notice n WHERE n.pool = in_pool AND n.job_id = j.job_id)
       AND NOT EXISTS (SELECT 1 FROM sched.backlog b WHERE b.pool = in_pool AND b.job_id = j.job_id)
+      AND NOT EXISTS (SELECT 1 FROM sched.task_backlog b WHERE b.pool = in_pool AND b.job_id = j.job_id)
     ORDER BY j.finished_at LIMIT 1;
     UPDATE sched.job j SET expired = true WHERE j.pool = in_pool AND j.job_id = id;
     RETURN id;
@@ -105,6 +106,8 @@ BEGIN
         WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.task_index <= last;
         DELETE FROM sched.slurm_id s
         WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.task_index <= last;
+        DELETE FROM sched.task_dependency d
+        WHERE d.pool = in_pool AND d.job_id = in_job_id AND d.task_index <= last;
         DELETE FROM sched.edge e
         WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index <= last;
         DELETE FROM sched.task t

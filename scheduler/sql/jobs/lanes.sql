@@ -13,10 +13,11 @@ CREATE OR REPLACE FUNCTION sched.enqueue(
     in_pool int4, in_now timestamptz, in_job_id int8, in_task_index int8, in_at timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    t     record;
-    j     record;
-    s     record;
-    needs jsonb;
+    t       record;
+    j       record;
+    s       record;
+    needs   jsonb;
+    width   int8;
 BEGIN
     UPDATE sched.task x SET state = 'pending'
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index
@@ -27,12 +28,13 @@ BEGIN
     INTO s FROM sched.step x
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.step = t.step;
     needs := s.resources;
+    width := CASE j.kind WHEN 'gang' THEN j.tasks ELSE j.members END;
     -- Each worker has one unit of "quarantine". It separates a task that kills its workers from the
     -- tasks that were lost beside it, so that only the culprit reaches losses_max.
     IF t.losses >= 2 AND j.kind NOT IN ('gang', 'service') THEN
         needs := coalesce(needs, '{}') || '{"quarantine": 1}';
     END IF;
-    IF j.kind = 'gang' AND s.controls ? 'spread' THEN
+    IF width IS NOT NULL AND s.controls ? 'spread' THEN
         needs := coalesce(needs, '{}') || '{"/spread": 0}';
     END IF;
     INSERT INTO sched.queue (pool, job_id, task_index, hold, lane, priority, user_name, request,
@@ -45,14 +47,13 @@ BEGIN
         ceil(ln(s.cpus + 1::float8) / ln(2::float8))::int4 || '/' || left(md5(j.user_name), 16)
             || '/' || md5(concat_ws('/',
             ceil(ln(s.memory + 1::float8)), needs, s.labels, 's' || j.shard,
-            CASE j.kind WHEN 'gang' THEN 'g' || ceil(ln(j.tasks::float8) / ln(2::float8)) END,
+            'g' || ceil(ln(width::float8) / ln(2::float8)),
             s.controls -> 'workers', s.controls -> 'exclude', s.controls -> 'placement',
             CASE WHEN sched.quota_slots(in_pool, j.user_name, 1) IS NOT NULL
-                 THEN 'q' || s.cpus * (CASE j.kind WHEN 'gang' THEN j.tasks ELSE 1 END) END)),
+                 THEN 'q' || s.cpus * coalesce(width, 1) END)),
         j.priority, j.user_name,
         format('%s/%s/%s', s.cpus, s.time_limit_s, coalesce(s.name, j.name)),
-        CASE j.kind WHEN 'gang' THEN j.tasks ELSE t.tasks END,
-        CASE j.kind WHEN 'gang' THEN j.tasks ELSE 1 END,
+        t.tasks * coalesce(width, 1), coalesce(width, 1),
         s.cpus, s.memory, needs, s.labels, j.shard, s.time_limit_s, greatest(in_at, in_now),
         s.is_restricted, CASE WHEN j.throttle IS NOT NULL THEN true END);
     UPDATE sched.pool p SET reserved_job_id = NULL

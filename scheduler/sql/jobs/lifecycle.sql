@@ -10,6 +10,7 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     outcome text;
     topic   text;
+    parent  int8;
 BEGIN
     UPDATE sched.job j SET
         state = CASE
@@ -21,13 +22,17 @@ BEGIN
             ELSE 'aborted' END,
         finished_at = CASE WHEN j.succeeded + j.failed + j.cancelled + j.aborted = j.tasks
                            THEN in_now END
-    WHERE j.pool = in_pool AND j.job_id = in_job_id RETURNING j.state, j.notify INTO outcome, topic;
+    WHERE j.pool = in_pool AND j.job_id = in_job_id
+    RETURNING j.state, j.notify, j.array_id INTO outcome, topic, parent;
     IF outcome IN ('pending', 'running') THEN
         RETURN;
     ELSIF topic IS NOT NULL THEN
         PERFORM sched.add_notice(in_pool, in_job_id);
     END IF;
     PERFORM sched.defer_followers(in_pool, in_job_id);
+    IF parent IS NOT NULL THEN
+        PERFORM sched.end_gang(in_pool, in_now, in_job_id);
+    END IF;
 END
 $$;
 
@@ -159,15 +164,21 @@ $$;
 -- Cancels a job. False: it had ended. The caller holds the pool's lock.
 CREATE OR REPLACE FUNCTION sched.cancel_job(in_pool int4, in_now timestamptz, in_job_id int8)
 RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    has_gangs bool;
 BEGIN
     UPDATE sched.job j SET cancelled_at = coalesce(j.cancelled_at, in_now)
-    WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NULL;
+    WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NULL
+    RETURNING j.members IS NOT NULL INTO has_gangs;
     IF NOT FOUND THEN
         RETURN false;
     END IF;
     PERFORM sched.drop_unstarted(in_pool, in_job_id, 'cancelled');
     PERFORM sched.stop_attempts(in_pool, in_job_id, 'cancelled');
     PERFORM sched.update_job(in_pool, in_now, in_job_id);
+    IF has_gangs THEN
+        PERFORM sched.control_gangs(in_pool, in_now, in_job_id, 'cancel tasks', '{}');
+    END IF;
     RETURN true;
 END
 $$;
@@ -203,6 +214,7 @@ BEGIN
     PERFORM sched.require_job(in_pool, in_job_id);
     SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     PERFORM sched.require(j.kind <> 'service', 'a service restarts its replicas by itself');
+    PERFORM sched.refuse_ended_gang(in_pool, in_job_id);
     IF j.finished_at IS NULL OR j.state = 'succeeded' THEN
         RAISE EXCEPTION 'job % is %: only a failed, cancelled or aborted job can be retried',
             in_job_id, j.state USING ERRCODE = '55000';
@@ -216,6 +228,12 @@ BEGIN
       AND NOT (sched.in_explicit_transaction() AND EXISTS (
         SELECT 1 FROM sched.request r
         WHERE r.pool = in_pool AND r.job_id = d.after_job_id AND r.action = 'retry'));
+    IF blocker IS NULL AND NOT sched.in_explicit_transaction() THEN
+        SELECT min(d.after_job_id) INTO blocker FROM sched.task_dependency d
+        WHERE d.pool = in_pool AND d.job_id = in_job_id AND d.task_index = -1 AND d.kind = 'success'
+          AND sched.state_of_task(in_pool, d.after_job_id, d.after_index)
+              IN ('failed', 'cancelled', 'aborted');
+    END IF;
     IF blocker IS NOT NULL THEN
         RAISE EXCEPTION 'job % runs after job %, which did not succeed', in_job_id, blocker
             USING ERRCODE = '55000', HINT = format('retry job %s first', blocker);

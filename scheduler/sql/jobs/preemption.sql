@@ -15,7 +15,8 @@ DECLARE
     victims jsonb := '[]';
     useful  jsonb := '{}';
 BEGIN
-    SELECT x.*, least(x.tasks, j.throttle - j.running, 256,
+    SELECT x.*, least(CASE WHEN x.members > 1 THEN x.members ELSE x.tasks END,
+                      (j.throttle - j.running) * x.members, 256,
                       sched.quota_slots(in_pool, x.user_name, x.cpus)) AS wanted,
            CASE WHEN x.is_restricted THEN sched.allowed_workers(in_pool, in_job_id, in_task_index) END AS usable
     INTO q FROM sched.queue x, sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id

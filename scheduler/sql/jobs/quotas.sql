@@ -57,7 +57,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN;
     END IF;
-    SELECT x.priority, CASE x.kind WHEN 'gang' THEN x.tasks ELSE 1 END AS members INTO j
+    SELECT x.priority, CASE x.kind WHEN 'gang' THEN x.tasks ELSE coalesce(x.members, 1) END AS members INTO j
     FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     SELECT max(x.cpus) * j.members AS cpus INTO s FROM sched.step x
     WHERE x.pool = in_pool AND x.job_id = in_job_id;

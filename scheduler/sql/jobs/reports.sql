@@ -57,12 +57,20 @@ $$;
 CREATE OR REPLACE FUNCTION sched.first_failure(in_pool int4, in_job_id int8)
 RETURNS TABLE (task_index int8, name text, cause text, exit_code int4, signal int4, detail text)
 LANGUAGE plpgsql AS $$
+DECLARE
+    first record;
 BEGIN
+    SELECT r.task_index, r.gang_id INTO first FROM sched.task r
+    WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.state = 'failed' ORDER BY r.task_index LIMIT 1;
+    IF first.gang_id IS NOT NULL THEN
+        RETURN QUERY SELECT first.task_index, f.name, f.cause, f.exit_code, f.signal, f.detail
+                     FROM sched.first_failure(in_pool, first.gang_id) f;
+        RETURN;
+    END IF;
     RETURN QUERY
     SELECT a.task_index, s.name, a.cause, a.exit_code, a.signal, a.detail
     FROM (SELECT r.task_index, r.step, r.attempts FROM sched.task r
-          WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.state = 'failed'
-          ORDER BY r.task_index LIMIT 1) t
+          WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.task_index = first.task_index) t
     JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = t.step
     JOIN sched.attempt a ON a.pool = in_pool AND a.job_id = in_job_id
         AND a.task_index = t.task_index AND a.attempt = t.attempts;

@@ -77,10 +77,15 @@ $$;
 CREATE OR REPLACE FUNCTION sched.with_slurm_ids(
     in_pool int4, in_job_id int8, in_task_index int8, in_spec text)
 RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+    j record;
 BEGIN
+    -- The gang of an array has the id of the array's task.
+    SELECT coalesce(x.array_id, in_job_id) AS job_id, coalesce(x.array_index, -1) AS task_index INTO j
+    FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     RETURN concat('{"stored_ids": ', jsonb_build_object(
         'job', (SELECT s.id FROM sched.slurm_id s
-                WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.task_index = -1),
+                WHERE s.pool = in_pool AND s.job_id = j.job_id AND s.task_index = j.task_index),
         'task', (SELECT s.id FROM sched.slurm_id s
                  WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.task_index = in_task_index)
     )::text, ', ', substr(in_spec, 2));

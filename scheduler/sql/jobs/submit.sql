@@ -189,6 +189,7 @@ DECLARE
     step_spec jsonb;
     kinds     jsonb;
     order_id  int8;
+    has_gangs bool;
 BEGIN
     PERFORM sched.require(jsonb_typeof(in_spec) = 'object', 'a job is a JSON object');
     PERFORM sched.require(octet_length(in_spec::text) <= 4194304,
@@ -197,10 +198,14 @@ BEGIN
         name text, "user" text, priority int4, throttle int4, shard int4, at timestamptz,
         after int8[], environment jsonb, "array" jsonb, gang int4, tasks jsonb, atomic bool,
         review bool, serializable bool, hold bool, after_failure int8[], after_any int8[],
-        singleton bool, max_failures int8, preemptible bool, notify text, comment text, steps text);
+        singleton bool, max_failures int8, preemptible bool, notify text, comment text, steps text,
+        after_tasks jsonb, after_corresponding int8[]);
     step_spec := jsonb_strip_nulls(in_spec - ARRAY['name', 'user', 'priority', 'throttle', 'shard',
         'at', 'after', 'environment', 'array', 'gang', 'tasks', 'hold', 'after_failure', 'after_any',
-        'singleton', 'max_failures', 'preemptible', 'notify', 'comment']);
+        'singleton', 'max_failures', 'preemptible', 'notify', 'comment', 'after_tasks',
+        'after_corresponding']);
+    -- Only sbatch submits an array of gangs: the other commands would look for its output in vain.
+    has_gangs := (j."array" IS NOT NULL AND j.steps = 'leader' AND step_spec ? 'slurm') IS TRUE;
     IF j.after_failure IS NOT NULL OR j.after_any IS NOT NULL OR j.singleton THEN
         PERFORM sched.require((j.after && j.after_failure) IS NOT TRUE,
             'a job cannot wait for both the success and the failure of another');
@@ -211,17 +216,19 @@ BEGIN
         j.after := coalesce(j.after, '{}') || j.after_failure || j.after_any;
     END IF;
     PERFORM sched.require(false, c.message) FROM (VALUES
-        (num_nonnulls(j."array", j.gang, j.tasks, nullif(in_is_service, false)) <= 1,
+        (num_nonnulls(j."array", j.gang, j.tasks, nullif(in_is_service, false)) <= 1 + has_gangs::int4,
             'a job is only one of an array, a gang, a graph and a service'),
         (j.gang BETWEEN 1 AND 256, 'a gang has from 1 to 256 members'),
-        (j.throttle IS NULL OR j.throttle >= 1 AND j.gang IS NULL,
+        (j.throttle IS NULL OR j.throttle >= 1 AND (j.gang IS NULL OR has_gangs),
             'the throttle must be at least 1, and a gang has none'),
         (j.gang IS NULL OR NOT (j.atomic OR j.review OR j.serializable),
             'a gang cannot be atomic; run it in a named branch'),
         (j.max_failures IS NULL OR j.max_failures >= 1 AND j."array" IS NOT NULL,
             'only an array has a limit on failures, which is at least 1'),
+        (j.after_corresponding IS NULL OR j."array" IS NOT NULL,
+            'only the tasks of an array have corresponding tasks'),
         (j.steps IS NULL OR j.gang IS NOT NULL, 'only a gang serves steps'),
-        (NOT in_is_service OR num_nonnulls(j.hold, j.notify, kinds) = 0,
+        (NOT in_is_service OR num_nonnulls(j.hold, j.notify, kinds, j.after_tasks) = 0,
             'a service has no hold, no dependency and no topic'),
         (length(j.notify) BETWEEN 1 AND 255, 'the name of a topic has 1 to 255 characters'),
         (length(j.comment) <= 4096, 'a comment has at most 4096 characters'),
@@ -248,24 +255,30 @@ BEGIN
     LOOP
         RAISE EXCEPTION 'there is no job %', missing USING ERRCODE = 'P0002';
     END LOOP;
+    IF j.after_tasks IS NOT NULL OR j.after_corresponding IS NOT NULL THEN
+        kinds := coalesce(kinds, '{}')
+            || sched.check_task_dependencies(in_pool, in_job_id, j.after_tasks, j.after_corresponding, total);
+        j.after := coalesce(j.after, '{}');
+    END IF;
     -- The other ids are those of requests and of checks, whose callers lack the pool's lock.
     IF in_job_id > 0 AND in_job_id % 1000 <> 0 THEN
         SELECT in_job_id + p.admitted_requests INTO order_id FROM sched.pool p WHERE p.pool = in_pool;
     END IF;
     INSERT INTO sched.job (pool, job_id, name, user_name, kind, priority, throttle, shard,
                            not_before, tasks, submitted_at, held, conditions, max_failures,
-                           preemptible, notify, comment, admission, slurm_origin)
+                           preemptible, notify, comment, admission, slurm_origin, members)
     VALUES (in_pool, in_job_id,
             coalesce(j.name, left(split_part(step_spec -> 'command' ->> 0, '/', -1), 255), 'graph'),
             coalesce(j."user", current_user),
             CASE WHEN in_is_service THEN 'service' WHEN j.tasks IS NOT NULL THEN 'graph'
-                 WHEN j.gang IS NOT NULL THEN 'gang' WHEN j."array" IS NOT NULL THEN 'array'
+                 WHEN j."array" IS NOT NULL THEN 'array' WHEN j.gang IS NOT NULL THEN 'gang'
                  ELSE 'single' END,
             coalesce(j.priority, 0), j.throttle, j.shard, j.at, total, in_now, nullif(j.hold, false),
             kinds, j.max_failures, nullif(j.preemptible, false), j.notify, j.comment, order_id,
             CASE WHEN step_spec ? 'slurm' THEN 'sbatch'
                  WHEN step_spec -> 'env' ? 'SLURM_SUBMIT_DIR'
-                   OR strpos(step_spec ->> 'script', E'\n#SBATCH') > 0 THEN 'script' END);
+                   OR strpos(step_spec ->> 'script', E'\n#SBATCH') > 0 THEN 'script' END,
+            CASE WHEN has_gangs THEN j.gang END);
     IF j.environment IS NOT NULL THEN
         INSERT INTO sched.environment (pool, job_id, variables)
         VALUES (in_pool, in_job_id, j.environment::text);
@@ -294,22 +307,35 @@ BEGIN
 END
 $$;
 
--- Creates a job at the time in_now, and returns its id. The caller holds the pool's lock.
-CREATE OR REPLACE FUNCTION sched.add_job(
-    in_pool int4, in_now timestamptz, in_spec jsonb, in_is_service bool)
+-- The caller holds the pool's lock.
+CREATE OR REPLACE FUNCTION sched.next_job_id(in_pool int4, in_now timestamptz)
 RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
-    id    int8;
-    after int8[];
+    id int8;
 BEGIN
     PERFORM sched.follow_rollback(in_pool, in_now);
     -- The multiples of 1000 are reserved for explicit transactions.
     UPDATE sched.pool p SET last_job_id = p.last_job_id + 1 + (p.last_job_id % 1000 = 999)::int4
     WHERE p.pool = in_pool RETURNING p.last_job_id INTO id;
     PERFORM sched.count_exchange(in_pool);
+    RETURN id;
+END
+$$;
+
+-- Creates a job at the time in_now, and returns its id. The caller holds the pool's lock.
+CREATE OR REPLACE FUNCTION sched.add_job(
+    in_pool int4, in_now timestamptz, in_spec jsonb, in_is_service bool)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    id    int8 := sched.next_job_id(in_pool, in_now);
+    after int8[];
+BEGIN
     after := sched.write_job(in_pool, in_now, id, in_spec, in_is_service);
     PERFORM sched.require_job(in_pool, a) FROM unnest(after) a;
     PERFORM sched.admit_job(in_pool, in_now, id, after);
+    IF after IS NOT NULL THEN
+        PERFORM sched.require_tasks(in_pool, id);
+    END IF;
     RETURN id;
 END
 $$;
@@ -322,7 +348,8 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     id int8 := -1 - floor(random() * 1e15)::int8;
 BEGIN
-    PERFORM sched.require(NOT in_spec ?| ARRAY['at', 'after', 'after_failure', 'after_any'],
+    PERFORM sched.require(NOT in_spec ?| ARRAY['at', 'after', 'after_failure', 'after_any',
+                                               'after_tasks', 'after_corresponding'],
         'a service or a schedule has no start time and no dependency');
     PERFORM sched.check_submitter(in_spec);
     PERFORM sched.write_job(in_pool, in_now, id, in_spec, in_is_service);

@@ -43,7 +43,7 @@ BEGIN
     VALUES (in_pool, in_job_id, t.first_index + (below - 1) * t.stride, t.first_index, t.stride, t.state);
     UPDATE sched.task x SET first_index = t.first_index + below * t.stride
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = t.task_index;
-    UPDATE sched.queue q SET tasks = q.tasks - below
+    UPDATE sched.queue q SET tasks = q.tasks - below * q.members
     WHERE q.pool = in_pool AND q.job_id = in_job_id AND q.task_index = t.task_index
     RETURNING q.queued_at INTO due;
     IF FOUND THEN
@@ -82,6 +82,7 @@ BEGIN
     END LOOP;
     IF FOUND THEN
         PERFORM sched.apply_throttle(in_pool, in_job_id);
+        PERFORM sched.defer_task_followers(in_pool, in_job_id, in_low, in_high);
         PERFORM sched.update_job(in_pool, in_now, in_job_id);
     END IF;
 END

@@ -6,7 +6,7 @@ RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
     RETURN (
         SELECT min(sched.misfit(in_pool, clock_timestamp(),
-            CASE j.kind WHEN 'gang' THEN j.tasks::int4 ELSE 1 END,
+            CASE j.kind WHEN 'gang' THEN j.tasks::int4 ELSE coalesce(j.members, 1) END,
             s.cpus, s.memory, s.resources, s.labels))
         FROM sched.job j, (SELECT DISTINCT x.cpus, x.memory, x.resources, x.labels FROM sched.step x
                            WHERE x.pool = in_pool AND x.job_id = in_job_id) s
@@ -97,6 +97,11 @@ BEGIN
     IF FOUND THEN
         RETURN;
     END IF;
+    RETURN QUERY
+    SELECT nullif(d.task_index, -1), CASE d.task_index WHEN -1 THEN j.tasks ELSE 1 END, 'dependency',
+           NULL::int8, format('runs after the %s of task %s of job %s', d.kind, d.after_index, d.after_job_id)
+    FROM sched.task_dependency d WHERE d.pool = in_pool AND d.job_id = in_job_id
+    ORDER BY d.task_index, d.after_job_id, d.after_index LIMIT 20;
     FOR q IN SELECT x.*, t.first_index FROM sched.queue x
              JOIN sched.task t ON t.pool = in_pool AND t.job_id = in_job_id
                  AND t.task_index = x.task_index

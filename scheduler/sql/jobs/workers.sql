@@ -258,7 +258,7 @@ BEGIN
         SELECT o.serial, o.job_id, o.task_index, o.attempt, o.stop IS NOT NULL, j.kind, j.name,
                o.cpus, o.memory, (o.resources ->> 'gpu')::int8, o.time_limit_s, o.port, o.peers,
                l.spec, (SELECT v.variables FROM sched.environment v
-                        WHERE v.pool = in_pool AND v.job_id = o.job_id), j.slurm_origin
+                        WHERE v.pool = in_pool AND v.job_id = coalesce(j.array_id, o.job_id)), j.slurm_origin
         INTO serial, job_id, task_index, attempt, stop, kind, job_name, cpus, memory, gpus,
              time_limit_s, port, peers, spec, environment, origin
         FROM sched.job j, sched.launch l WHERE j.pool = in_pool AND j.job_id = o.job_id

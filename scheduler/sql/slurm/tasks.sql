@@ -3,7 +3,7 @@
 -- leaves out the tasks that have ended.
 SELECT j.pool, j.job_id, j.name, j.user_name, j.kind, j.priority, j.throttle, j.comment, j.held,
        CASE j.kind WHEN 'gang' THEN j.state ELSE t.state END AS state,
-       CASE j.kind WHEN 'gang' THEN j.tasks ELSE 1 END AS nodes,
+       CASE j.kind WHEN 'gang' THEN j.tasks ELSE coalesce(j.members, 1) END AS nodes, t.gang_id,
        t.first_index, t.task_index, t.stride, t.attempts, q.hold,
        t.state = 'waiting' AS is_dependent, j.running >= j.throttle AS is_throttled,
        CASE WHEN q.hold = '' THEN sched.quota_slots($1, q.user_name, q.cpus) < q.members END
@@ -21,6 +21,16 @@ SELECT j.pool, j.job_id, j.name, j.user_name, j.kind, j.priority, j.throttle, j.
                           ELSE 'afterok:' END || (d.after_job_id + d.pool * 1000000000::int8)
                           || '(unfulfilled)', ',')
         FROM sched.dependency d WHERE d.pool = $1 AND d.job_id = j.job_id) AS dependency,
+       CASE WHEN j.conditions ? 'after_tasks' THEN (
+           SELECT string_agg(concat(CASE WHEN d.task_index >= 0 THEN 'aftercorr:'
+                                         WHEN d.kind = 'end' THEN 'afterany:'
+                                         WHEN d.kind = 'failure' THEN 'afternotok:' ELSE 'afterok:' END,
+                                    d.after_job_id + d.pool * 1000000000::int8,
+                                    CASE WHEN d.task_index < 0 THEN '_' || d.after_index ELSE '_*' END,
+                                    '(unfulfilled)'), ',' ORDER BY d.task_index, d.after_job_id, d.after_index)
+           FROM sched.task_dependency d
+           WHERE d.pool = $1 AND d.job_id = j.job_id AND d.task_index IN (-1, t.task_index))
+       END AS task_dependency,
        CASE WHEN j.kind <> 'gang' THEN array_remove(ARRAY[coalesce(r.worker_id, a.worker_id)], NULL)
             WHEN j.state <> 'pending' THEN ARRAY(
            SELECT m.worker_id FROM sched.running m WHERE m.pool = $1 AND m.job_id = j.job_id

@@ -60,6 +60,8 @@ pub struct Step {
     /// A failed task ends the others. That is always so while they use MPI.
     pub ends_at_failure: bool,
     pub time_limit: Option<Duration>,
+    /// How long the other tasks may go on after the first has ended.
+    pub wait_for_rest: Option<Duration>,
 }
 
 /// The connections of a running step.
@@ -270,6 +272,10 @@ impl Step {
                             self.write(key, &mut lines.remove(&key).unwrap_or_default(), true)?;
                         }
                         raw.take_if(|_| rank == 0);
+                        if let Some(wait) = self.wait_for_rest.take() {
+                            let limit = began.elapsed() + wait;
+                            self.time_limit = Some(self.time_limit.map_or(limit, |given| given.min(limit)));
+                        }
                         let status = ExitStatus::from_raw(status);
                         let own = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1) as u8;
                         if own != 0 {

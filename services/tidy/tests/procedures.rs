@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use tidy::root;
 
 /// The functions that the access rules replace with versions of their own.
-const HOOKS: [&str; 10] = [
+const HOOKS: [&str; 11] = [
     "mq.is_fed",
     "sched.align_quotas",
     "sched.authorize",
@@ -14,6 +14,7 @@ const HOOKS: [&str; 10] = [
     "sched.authorize_schedule",
     "sched.authorize_service",
     "sched.duty_owner",
+    "sched.inherit_owner",
     "sched.proof",
     "sched.quota_key",
     "sched.require_readable",

@@ -15,6 +15,10 @@ pub struct Controls {
     pub after_failure: Vec<i64>,
     /// The jobs that must end first in any way.
     pub after_any: Vec<i64>,
+    /// The tasks of arrays that must end first.
+    pub after_tasks: Vec<TaskDependency>,
+    /// Each task waits for the success of the task with its index in these arrays.
+    pub after_corresponding: Vec<i64>,
     /// It waits for the end of its user's earlier jobs of the same name.
     pub singleton: bool,
     /// An array starts no further task once so many have failed.
@@ -45,6 +49,24 @@ pub struct Controls {
     pub steps: Option<Steps>,
     /// What Slurm's commands show of a job that they have submitted.
     pub slurm: Option<Value>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
+pub struct TaskDependency {
+    pub job_id: i64,
+    pub task_index: i64,
+    #[serde(default)]
+    pub kind: Awaited,
+}
+
+/// The end that a dependency needs.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum Awaited {
+    #[default]
+    Success,
+    Failure,
+    End,
 }
 
 /// Who starts [steps](crate::steps) in a gang. Such a gang ends with its rank 0.

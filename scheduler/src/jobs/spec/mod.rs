@@ -22,7 +22,7 @@ use serde_json::{Map, Value, json};
 
 pub use crate::runner::{Grants, Limits, Recipients, TaskSignal};
 pub use array::Array;
-pub use controls::{Controls, Steps};
+pub use controls::{Awaited, Controls, Steps, TaskDependency};
 pub use submission::{Submission, directory, no_command, read_text, with_user};
 
 /// The limit of `sched.submit`.

@@ -7,7 +7,7 @@ use super::{Pool, on_both_engines};
 
 impl Pool {
     /// Submits `count` jobs. `spec` is an SQL expression of their number `i`, which begins at 1.
-    async fn submit_many(&self, count: i64, spec: &str) {
+    pub(super) async fn submit_many(&self, count: i64, spec: &str) {
         for first in (1..=count).step_by(25) {
             let last = count.min(first + 24);
             self.run(&format!(
@@ -25,7 +25,7 @@ impl Pool {
             .await;
     }
 
-    async fn count(&self, table: &str, condition: &str) -> i64 {
+    pub(super) async fn count(&self, table: &str, condition: &str) -> i64 {
         let sql =
             format!("SELECT count(*) AS v FROM sched.{table} WHERE pool = $1 AND {condition}");
         self.values(&sql).await[0].as_i64().unwrap()

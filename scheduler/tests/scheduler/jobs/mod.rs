@@ -3,6 +3,7 @@
 mod bounded;
 mod cron;
 mod dispatch;
+mod gang_arrays;
 mod lifecycle;
 mod machines;
 mod policies;
@@ -11,6 +12,7 @@ mod scale;
 mod search;
 mod services;
 mod spec;
+mod task_dependencies;
 mod transactions;
 
 use dbos_client::{Client, Params};

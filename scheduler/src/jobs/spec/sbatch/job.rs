@@ -47,7 +47,7 @@ const COMMON: &str = "job-name output error input open-mode chdir array begin ti
 /// These are read elsewhere, or affect only speed and accounting.
 const OTHERS: &str = "account acctg-freq contiguous cores-per-socket cpu-bind cpu-freq distribution exact exclusive \
     extra extra-node-info get-user-env gpu-bind gpu-freq gres-flags hint ignore-pbs kill-on-bad-exit label mail-user mem-bind \
-    mincpus mpi network nodes ntasks ntasks-per-core ntasks-per-socket overcommit overlap oversubscribe parsable partition prefer \
+    mincpus mpi network no-kill nodes ntasks ntasks-per-core ntasks-per-socket overcommit overlap oversubscribe parsable partition prefer \
     preserve-env profile pty qos quiet quit-on-interrupt sockets-per-node spread-job switches test-only threads-per-core \
     time-min tmp tres-bind unbuffered use-min-nodes verbose wait wait-all-nodes wckey whole wrap";
 const STRICT_VALUES: [&str; 8] = [
@@ -154,9 +154,9 @@ fn honour(
                 ..TaskSignal::warning(rest)?
             });
         }
-        "dependency" => values::dependencies(spec, value, &|id| match slurm::resolve(id) {
-            (own, id, None) if own == pool => Some(id),
-            _ => None,
+        "dependency" => values::dependencies(spec, value, &|number| {
+            let (its_pool, job_id, index) = slurm::resolve(number);
+            (its_pool == pool).then_some((job_id, index))
         })?,
         "constraint" if !value.contains(['|', '[', '*', '(']) => {
             spec.task.constraints =
@@ -308,6 +308,15 @@ pub fn job_of(
         })?;
     }
     let nodes = reserve(&mut spec, allocation, options, &partition.cpus).map_err(Failure::new)?;
+    if nodes > 1 && options.get("no-kill").is_some_and(|value| value != "off") {
+        return Err(Failure::new(
+            "this scheduler cannot honour --no-kill for several nodes: a job that loses one ends",
+        ));
+    }
+    if spec.array.is_none() {
+        // As in Slurm, a job without indexes waits for the whole array.
+        spec.after.append(&mut spec.controls.after_corresponding);
+    }
     if nodes > 1 || script.is_none() {
         (spec.gang, spec.controls.spread) = (Some(nodes as u32), nodes > 1);
         spec.controls.steps = Some(if script.is_some() {
@@ -320,9 +329,9 @@ pub fn job_of(
         .array
         .as_ref()
         .and_then(|array| Some(array.ranges.last()?[1]));
-    if last.is_some_and(|last| spec.gang.is_some() || last >= slurm::INDEXES as u64) {
+    if last.is_some_and(|last| script.is_none() || last >= slurm::INDEXES as u64) {
         return Err(Failure::new(
-            "Invalid job array specification: an array needs sbatch, one node for each task, and indexes below 10000000",
+            "Invalid job array specification: an array needs sbatch, and indexes below 10000000",
         ));
     }
     if let Some(script) = script {

@@ -117,7 +117,7 @@ fn apply(
             spec.task.constraints = Some(value.split(['&', ',']).map(Into::into).collect());
         }
         // Ignoring a dependency would run the job too early.
-        "dependency" => values::dependencies(spec, value, &Some)?,
+        "dependency" => values::dependencies(spec, value, &|id| Some((id, None)))?,
         "hold" => spec.controls.hold = true,
         "priority" => spec.priority = Some(values::count(value)?.cast_signed()),
         "nice" => spec.priority = Some(-values::nice(value)?),
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn a_bad_value_is_an_error_with_its_line() {
-        for directive in ["--mem=lots", "-t soon", "-d aftercorr:3", "-J 'open"] {
+        for directive in ["--mem=lots", "-t soon", "-d afterok:3_x", "-J 'open"] {
             let script = format!("#!/bin/sh\n#SBATCH {directive}\n");
             let (line, _) = parse(&script, Path::new("/"), |_, _| {}).unwrap_err();
             assert_eq!(line, 2, "{directive}");

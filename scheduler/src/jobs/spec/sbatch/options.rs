@@ -22,7 +22,7 @@ pub const ALIASES: &str = "A=account a=array B=extra-node-info b=begin C=constra
     D=chdir d=dependency e=error F=nodefile G=gpus H=hold h=help i=input J=job-name k=no-kill \
     L=licenses M=clusters m=distribution N=nodes n=ntasks O=overcommit o=output p=partition \
     Q=quiet q=qos S=core-spec s=oversubscribe t=time V=version v=verbose W=wait w=nodelist \
-    x=exclude tasks-per-node=ntasks-per-node workdir=chdir cluster=clusters";
+    x=exclude tasks-per-node=ntasks-per-node tasks=ntasks-per-node workdir=chdir cluster=clusters";
 
 pub enum Word {
     Option(Directive),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chrono::{Datelike, Local, NaiveDate};
 use dbos_text::{times, units};
 
-use crate::jobs::spec::{Environment, JobSpec};
+use crate::jobs::spec::{Awaited, Environment, JobSpec, TaskDependency};
 
 fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
@@ -131,40 +131,55 @@ fn is_type(text: &str) -> bool {
     text.chars().all(is_plain) && (starts_with_letter || letters > 1)
 }
 
-/// `id_of` turns a number into the id of a job in the same pool.
+/// `resolve` turns a number into a job of the same pool, with an index if it stands for one task.
 pub fn dependencies(
     spec: &mut JobSpec,
     value: &str,
-    id_of: &dyn Fn(i64) -> Option<i64>,
+    resolve: &dyn Fn(i64) -> Option<(i64, Option<i64>)>,
 ) -> Result<(), &'static str> {
-    let problem = "expected afterok, afternotok, afterany or singleton, with whole jobs of the same partition, as in afterok:12:13";
-    let (mut lists, mut singleton) = ([Vec::new(), Vec::new(), Vec::new()], false);
+    let problem = "expected afterok, afternotok, afterany, aftercorr or singleton, with jobs or tasks of the same partition, as in afterok:12:13_2";
+    let number = |text: &str| text.parse::<i64>().ok().filter(|_| is_number(text));
+    let cause = |text: &str| {
+        let (id, index) = text.split_once('_').unwrap_or((text, "*"));
+        match (resolve(number(id).filter(|id| *id > 0)?)?, index) {
+            (found, "*") => Some(found),
+            ((job_id, None), index) => Some((job_id, Some(number(index)?))),
+            _ => None,
+        }
+    };
+    // A later option replaces an earlier one.
+    let controls = &mut spec.controls;
+    spec.after.clear();
+    controls.after_failure.clear();
+    controls.after_any.clear();
+    controls.after_tasks.clear();
+    controls.after_corresponding.clear();
+    controls.singleton = false;
     for part in value.split_terminator(',') {
         if part == "singleton" {
-            singleton = true;
+            controls.singleton = true;
             continue;
         }
-        let (kind, ids) = part.split_once(':').unwrap_or(("afterany", part));
-        let at = ["afterok", "afternotok", "afterany"]
-            .iter()
-            .position(|own| *own == kind)
-            .ok_or(problem)?;
+        let (name, ids) = part.split_once(':').unwrap_or(("afterany", part));
+        let (jobs, kind) = match name {
+            "afterok" => (&mut spec.after, Awaited::Success),
+            "afternotok" => (&mut controls.after_failure, Awaited::Failure),
+            "afterany" => (&mut controls.after_any, Awaited::End),
+            "aftercorr" => (&mut controls.after_corresponding, Awaited::Success),
+            _ => return Err(problem),
+        };
         for id in ids.split(':') {
-            lists[at].push(
-                id.parse()
-                    .ok()
-                    .filter(|id| *id > 0)
-                    .and_then(id_of)
-                    .ok_or(problem)?,
-            );
+            match cause(id).ok_or(problem)? {
+                (job_id, None) => jobs.push(job_id),
+                (_, Some(_)) if name == "aftercorr" => return Err("aftercorr takes a whole array"),
+                (job_id, Some(task_index)) => controls.after_tasks.push(TaskDependency {
+                    job_id,
+                    task_index,
+                    kind,
+                }),
+            }
         }
     }
-    [
-        spec.after,
-        spec.controls.after_failure,
-        spec.controls.after_any,
-    ] = lists;
-    spec.controls.singleton = singleton;
     Ok(())
 }
 

@@ -15,7 +15,8 @@ use super::{ids, nodes};
 
 pub const STATES: &str = "PD:PENDING R:RUNNING CG:COMPLETING CD:COMPLETED CA:CANCELLED F:FAILED TO:TIMEOUT \
     NF:NODE_FAIL PR:PREEMPTED OOM:OUT_OF_MEMORY S:SUSPENDED CF:CONFIGURING BF:BOOT_FAIL DL:DEADLINE \
-    RQ:REQUEUED RH:REQUEUE_HOLD RS:RESIZING RV:REVOKED SE:SPECIAL_EXIT ST:STOPPED";
+    RQ:REQUEUED RH:REQUEUE_HOLD RS:RESIZING RV:REVOKED SE:SPECIAL_EXIT ST:STOPPED \
+    SI:SIGNALING SO:STAGE_OUT RD:RESV_DEL_HOLD RF:REQUEUE_FED";
 pub const INVALID_ID: &str = "Invalid job id specified";
 /// Jobs in one query, and tasks of each.
 const PAGE: usize = 200;
@@ -66,6 +67,9 @@ pub struct Record {
     pub ended_s: Option<f64>,
     pub now_s: f64,
     pub dependency: Option<String>,
+    task_dependency: Option<String>,
+    /// The job that runs this task of an array of several nodes.
+    gang_id: Option<i64>,
     workers: Option<Vec<i32>>,
     /// The rest is not from the query. These are the first, last and stride of an array's tasks.
     pub ranges: Vec<[u64; 3]>,
@@ -248,7 +252,7 @@ impl Query<'_> {
         };
         for condition in conditions {
             let sql = format!(
-                "SELECT job_id FROM sched.job WHERE pool = $1 AND kind <> 'service' \
+                "SELECT job_id FROM sched.job WHERE pool = $1 AND kind <> 'service' AND array_id IS NULL \
                  AND ($2::text[] IS NULL OR user_name = ANY ($2)) AND ($3::text[] IS NULL OR name = ANY ($3)) \
                  AND (finished_at < to_timestamp($4::float8)) IS NOT TRUE AND {condition}"
             );
@@ -275,7 +279,43 @@ impl Query<'_> {
             serde_json::from_value(jobs.query(slurm::TASKS, params).await?.into())
                 .map_err(Failure::new)?;
         page.sort_by_key(|own| (own.job_id, own.task_index));
+        for record in &mut page {
+            let both = record.dependency.take().into_iter();
+            let both = both.chain(record.task_dependency.take());
+            record.dependency = both.reduce(|jobs, tasks| jobs + "," + &tasks);
+        }
         Ok(page)
+    }
+
+    /// Gives the started tasks of arrays of several nodes the nodes, times and results of their gangs.
+    async fn add_gangs(&self, jobs: &Jobs, records: &mut [Record]) -> Result<()> {
+        let gang_of = |task: &Record| {
+            let is_started = !["waiting", "pending"].contains(&&*task.state);
+            task.gang_id.filter(|_| is_started)
+        };
+        let ids = Vec::from_iter(records.iter().filter_map(gang_of));
+        let mut gangs = BTreeMap::new();
+        for ids in ids.chunks(PAGE) {
+            let page = self.page(jobs, ids, 0).await?;
+            gangs.extend(page.into_iter().map(|gang| (gang.job_id, gang)));
+        }
+        for task in records {
+            let Some(gang) = gang_of(task).and_then(|id| gangs.remove(&id)) else {
+                continue;
+            };
+            // A gang that is queued again shows as pending.
+            let shown = if task.is_active() { &gang } else { &*task };
+            *task = Record {
+                state: shown.state.clone(),
+                job_id: task.job_id,
+                kind: task.kind.clone(),
+                throttle: task.throttle,
+                first_index: task.first_index,
+                task_index: task.task_index,
+                ..gang
+            };
+        }
+        Ok(())
     }
 
     async fn read_pool(
@@ -302,6 +342,7 @@ impl Query<'_> {
             }
             all.extend(page);
         }
+        self.add_gangs(&jobs, &mut all).await?;
         let workers = cluster
             .workers
             .iter()

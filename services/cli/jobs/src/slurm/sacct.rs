@@ -11,14 +11,14 @@ use super::records::{Query, Record, Selector, states};
 
 pub const SYNTAX: Syntax = Syntax {
     valued: &[
-        "account clusters delimiter endtime format jobs name nodelist partition qos starttime state user",
+        "account clusters delimiter endtime format jobs name nodelist partition qos starttime state units user",
     ],
     flags: &[
-        "allclusters allocations allusers array brief helpformat local noconvert noheader parsable parsable2",
+        "allclusters allocations allusers array brief helpformat local long noconvert noheader parsable parsable2",
     ],
     aliases: &[
         "A=account M=clusters E=endtime o=format j=jobs N=nodelist r=partition q=qos S=starttime s=state",
-        "u=user L=allclusters X=allocations a=allusers b=brief e=helpformat n=noheader p=parsable",
+        "u=user L=allclusters X=allocations a=allusers b=brief e=helpformat l=long n=noheader p=parsable",
         "P=parsable2 h=help accounts=account fields=format uid=user",
     ],
     has_command: false,
@@ -36,6 +36,10 @@ const FIELDS: &str = "Account%10 AllocCPUS%10 AllocNodes%10 AllocTRES%10 Cluster
     ReqMem%10 ReqNodes%8 ReqTRES%10 Start%19 State%10 Submit%19 Timelimit%10 TimelimitRaw%12 TotalCPU%10 \
     User%9 WorkDir%20 StdOut%20 StdErr%20 AveCPU%10 AveRSS%10 MaxVMSize%10 MaxDiskRead%12 MaxDiskWrite%12";
 const DEFAULT: &str = "jobid,jobname,partition,account,alloccpus,state,exitcode";
+/// Those of Slurm's long listing that exist here.
+const LONG: &str = "jobid,jobidraw,jobname,partition,maxvmsize,maxrss,averss,avecpu,ntasks,alloccpus,elapsed,\
+    state,exitcode,reqmem,maxdiskread,maxdiskwrite,reqtres,alloctres";
+const UNITS: &str = "KMGTP";
 
 /// The cluster has no accounts and no associations, so each listing is empty.
 pub fn manage(options: &Options) -> Result<()> {
@@ -106,6 +110,7 @@ pub async fn run(options: &Options) -> Result<()> {
         return Ok(());
     }
     let columns = columns(options)?;
+    let unit = options.get("units").map(unit).transpose()?;
     let wanted = states(options, "state")?;
     let cluster = Cluster::connect().await?;
     let jobs = Selector::all_of(&cluster, &without_steps(options)).await?;
@@ -143,7 +148,8 @@ pub async fn run(options: &Options) -> Result<()> {
         }
         let show = |own: &Record, is_step| {
             print(options, &columns, |title, _| {
-                value(own, &title.to_lowercase(), is_step)
+                let name = title.to_lowercase();
+                in_unit(value(own, &name, is_step), &name, unit)
             })
         };
         if options.has("array") {
@@ -160,6 +166,30 @@ pub async fn run(options: &Options) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// A position in [`UNITS`].
+fn unit(text: &str) -> Result<usize> {
+    let found = UNITS.find(&text.to_uppercase()).filter(|_| text.len() == 1);
+    found.ok_or_else(|| Failure::new(format!("Invalid --units: {text}; expected K, M, G, T or P")))
+}
+
+/// Converts the sizes in the value of a field, such as `2G` or `cpu=1,mem=2G`.
+fn in_unit(value: String, field: &str, unit: Option<usize>) -> String {
+    let has_sizes = ["maxrss", "reqmem", "alloctres", "reqtres"].contains(&field);
+    let Some(unit) = unit.filter(|_| has_sizes) else {
+        return value;
+    };
+    let convert = |item: &str| {
+        let (label, size) = item.split_at(item.find('=').map_or(0, |at| at + 1));
+        let (number, letter) = size.split_at_checked(size.len().checked_sub(1)?)?;
+        let shift = UNITS.find(letter)? as i32 - unit as i32;
+        let number = number.parse::<f64>().ok()? * 1024_f64.powi(shift);
+        let decimals = if number.fract() == 0.0 { 0 } else { 2 };
+        Some(format!("{label}{number:.decimals$}{}", &UNITS[unit..=unit]))
+    };
+    let items = value.split(',');
+    Vec::from_iter(items.map(|item| convert(item).unwrap_or_else(|| item.into()))).join(",")
 }
 
 /// `is_step`: the line is that of the batch script.
@@ -223,6 +253,8 @@ fn columns(options: &Options) -> Result<Vec<(&'static str, isize)>> {
     let stored = super::variable("SACCT_FORMAT");
     let default = if options.has("brief") {
         "jobid,state,exitcode"
+    } else if options.has("long") {
+        LONG
     } else {
         stored.as_deref().unwrap_or(DEFAULT)
     };

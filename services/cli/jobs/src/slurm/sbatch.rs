@@ -93,7 +93,8 @@ pub async fn run(mut given: Options) -> Result<u8> {
         return Ok(0);
     }
     wait_for_end(&jobs, job_id).await?;
-    let sql = "SELECT max(exit_code) AS code FROM sched.attempt WHERE pool = $1 AND job_id = $2 AND cause = 'exit'";
+    let sql = "SELECT max(exit_code) AS code FROM sched.attempt WHERE pool = $1 AND cause = 'exit' AND job_id = ANY ( \
+        $2::int8 || ARRAY(SELECT gang_id FROM sched.task WHERE pool = $1 AND job_id = $2 AND gang_id IS NOT NULL))";
     let highest = jobs
         .query(sql, &[&job_id])
         .await?

@@ -1,4 +1,4 @@
-//! `scontrol show`, `hold`, `release`, `requeue` and `update`.
+//! `scontrol show`, `ping`, `hold`, `release`, `requeue` and `update`.
 
 use std::collections::BTreeMap;
 
@@ -57,10 +57,11 @@ pub async fn run(options: &Options) -> Result<()> {
     let (verb, rest) = options
         .operands
         .split_first()
-        .ok_or_else(|| Failure::new("expected show, hold, release, requeue or update"))?;
+        .ok_or_else(|| Failure::new("expected show, ping, hold, release, requeue or update"))?;
     let actions: &[&str] = match &*verb.to_lowercase() {
         "show" => return show(options, rest).await,
         "update" => return update(rest).await,
+        "ping" => return ping().await,
         "hold" | "uhold" => &["hold"],
         "release" => &["release"],
         "requeue" => &["requeue"],
@@ -86,6 +87,13 @@ pub async fn run(options: &Options) -> Result<()> {
         );
     }
     result.map_err(failure)
+}
+
+async fn ping() -> Result<()> {
+    let cluster = Cluster::connect().await;
+    let state = if cluster.is_ok() { "UP" } else { "DOWN" };
+    println!("Slurmctld(primary) at dbos is {state}");
+    cluster.map(drop)
 }
 
 async fn selected(cluster: &Cluster, ids: &[String], needs_whole: bool) -> Result<Vec<Selector>> {

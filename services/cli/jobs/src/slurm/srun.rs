@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::ExitStatus;
+use std::time::Duration;
 
 use cli_console::exit::tell;
 use dbos_operation::{Failure, Result};
@@ -43,7 +44,6 @@ pub async fn run(options: Options) -> Result<u8> {
                 "none", "pmi", "pmi2", "pmix", "pmix_v2", "pmix_v3", "pmix_v4", "pmix_v5",
             ],
         ),
-        ("wait", vec!["0"]),
     ];
     let unmet = conditional
         .iter()
@@ -223,6 +223,14 @@ fn appends(options: &Options, job: &Allocation) -> bool {
         .is_some_and(|mode| mode.starts_with(['a', 'A']))
 }
 
+/// `--wait`, where 0 stands for no limit.
+fn wait_for_rest(options: &Options) -> Result<Option<Duration>> {
+    let seconds = options.get("wait").map_or(Ok(0), values::count);
+    let seconds = seconds
+        .map_err(|problem| Failure::new(format!("Invalid --wait specification: {problem}")))?;
+    Ok((seconds > 0).then(|| Duration::from_secs(seconds)))
+}
+
 fn joined(items: impl Iterator<Item = impl ToString>) -> String {
     Vec::from_iter(items.map(|own| own.to_string())).join(",")
 }
@@ -336,6 +344,7 @@ async fn start(options: &Options, job: &Allocation, mut step: Step) -> Result<u8
         needs_pmix: options
             .get("mpi")
             .is_some_and(|kind| kind.starts_with("pmix")),
+        wait_for_rest: wait_for_rest(options)?,
         ends_at_failure: options
             .get("kill-on-bad-exit")
             .is_some_and(|own| own != "0"),

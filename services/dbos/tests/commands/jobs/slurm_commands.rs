@@ -31,6 +31,11 @@ fn limits_directives_and_the_ends_of_ranks_take_effect() {
 }
 
 #[test]
+fn arrays_span_nodes_and_dependencies_name_their_tasks() {
+    play("slurm_arrays");
+}
+
+#[test]
 #[ignore = "make test-long PARTS=slurm"]
 fn long_mpich_sums_over_two_workers() {
     play("mpi");
