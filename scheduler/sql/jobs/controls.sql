@@ -115,7 +115,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.apply_control(
+CREATE OR REPLACE FUNCTION sched.apply_action(
     in_pool int4, in_now timestamptz, in_job_id int8, in_action text, in_arguments jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -123,7 +123,6 @@ DECLARE
     q record;
 BEGIN
     UPDATE sched.pool p SET reserved_job_id = NULL WHERE p.pool = in_pool AND p.reserved_job_id = in_job_id;
-    PERFORM sched.control_gangs(in_pool, in_now, in_job_id, in_action, in_arguments);
     IF in_action = 'modify' THEN
         PERFORM sched.apply_changes(in_pool, in_job_id, in_arguments);
     ELSIF in_action IN ('hold', 'release') THEN
@@ -148,6 +147,16 @@ BEGIN
             WHEN in_action = 'modify' AND in_arguments ? 'at' THEN (in_arguments ->> 'at')::timestamptz
             ELSE q.queued_at END);
     END LOOP;
+END
+$$;
+
+-- Applies an action to a job, and to the gangs of its tasks.
+CREATE OR REPLACE FUNCTION sched.apply_control(
+    in_pool int4, in_now timestamptz, in_job_id int8, in_action text, in_arguments jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.control_gangs(in_pool, in_now, in_job_id, in_action, in_arguments);
+    PERFORM sched.apply_action(in_pool, in_now, in_job_id, in_action, in_arguments);
 END
 $$;
 

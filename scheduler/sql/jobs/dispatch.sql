@@ -104,11 +104,11 @@ END
 $$;
 
 -- Starts up to in_limit tasks of one queue entry; of a gang, all or none. `blocked` says that a
--- task is left for want of room.
-CREATE OR REPLACE FUNCTION sched.start_entry(
+-- task is left for want of room. It leaves an array that `has_gangs` alone.
+CREATE OR REPLACE FUNCTION sched.start_tasks(
     in_pool int4, in_now timestamptz, in_alive timestamptz, in_job_id int8, in_task_index int8,
     in_estimate_s float8, in_placement text, in_shard int4, in_late bool, in_limit int4,
-    OUT started int4, OUT blocked bool)
+    OUT started int4, OUT blocked bool, OUT has_gangs bool)
 LANGUAGE plpgsql AS $$
 DECLARE
     q        record;
@@ -134,9 +134,7 @@ BEGIN
     IF j.allowed < q.members OR j.is_dropped THEN
         RETURN;
     ELSIF j.members IS NOT NULL THEN
-        SELECT g.started, g.blocked INTO started, blocked
-        FROM sched.start_gangs(in_pool, in_now, in_alive, in_job_id, in_task_index, in_estimate_s,
-                               in_placement, in_shard, in_late, in_limit) g;
+        has_gangs := true;
         RETURN;
     END IF;
     wanted := CASE j.kind WHEN 'gang' THEN q.members ELSE least(q.tasks, j.allowed, in_limit) END;
@@ -207,6 +205,26 @@ BEGIN
     WHERE a.pool = in_pool AND a.user_name = q.user_name;
     UPDATE sched.pool p SET reserved_job_id = NULL WHERE p.pool = in_pool
         AND p.reserved_job_id = in_job_id AND p.reserved_task_index = in_task_index;
+END
+$$;
+
+-- As sched.start_tasks, for any entry.
+CREATE OR REPLACE FUNCTION sched.start_entry(
+    in_pool int4, in_now timestamptz, in_alive timestamptz, in_job_id int8, in_task_index int8,
+    in_estimate_s float8, in_placement text, in_shard int4, in_late bool, in_limit int4,
+    OUT started int4, OUT blocked bool)
+LANGUAGE plpgsql AS $$
+DECLARE
+    has_gangs bool;
+BEGIN
+    SELECT t.started, t.blocked, t.has_gangs INTO started, blocked, has_gangs
+    FROM sched.start_tasks(in_pool, in_now, in_alive, in_job_id, in_task_index, in_estimate_s,
+                           in_placement, in_shard, in_late, in_limit) t;
+    IF has_gangs THEN
+        SELECT g.started, g.blocked INTO started, blocked
+        FROM sched.start_gangs(in_pool, in_now, in_alive, in_job_id, in_task_index, in_estimate_s,
+                               in_placement, in_shard, in_late, in_limit) g;
+    END IF;
 END
 $$;
 

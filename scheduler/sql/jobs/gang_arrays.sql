@@ -4,7 +4,8 @@
 -- task's turn comes, it becomes an ordinary gang with a job id of its own. Workers know only that
 -- gang. The task is running until its gang has ended, also while the gang waits to start again.
 --
--- The callers hold the pool's lock.
+-- The callers hold the pool's lock. No procedure may call itself, even indirectly: the kernel would
+-- then no longer run its callers in one partition.
 
 -- Gives a new gang the owner of its array. The access rules replace this.
 CREATE OR REPLACE FUNCTION sched.inherit_owner(in_pool int4, in_job_id int8, in_array_id int8)
@@ -112,7 +113,7 @@ BEGIN
 END
 $$;
 
--- As sched.start_entry, for an entry of such an array. It counts the members as started tasks.
+-- As sched.start_tasks, for an entry of such an array. It counts the members as started tasks.
 CREATE OR REPLACE FUNCTION sched.start_gangs(
     in_pool int4, in_now timestamptz, in_alive timestamptz, in_job_id int8, in_task_index int8,
     in_estimate_s float8, in_placement text, in_shard int4, in_late bool, in_limit int4,
@@ -138,7 +139,7 @@ BEGIN
         END IF;
         UPDATE sched.pool p SET reserved_job_id = NULL WHERE p.pool = in_pool
             AND p.reserved_job_id = in_job_id AND p.reserved_task_index = in_task_index;
-        SELECT * INTO result FROM sched.start_entry(in_pool, in_now, in_alive, gang, 0, in_estimate_s,
+        SELECT * INTO result FROM sched.start_tasks(in_pool, in_now, in_alive, gang, 0, in_estimate_s,
                                                     in_placement, in_shard, in_late, in_limit);
         EXIT WHEN result.started = 0;
         started := started + result.started;
@@ -176,7 +177,7 @@ BEGIN
         PERFORM sched.drop_unstarted(in_pool, g.array_id, 'aborted');
     END IF;
     PERFORM sched.defer_task_followers(in_pool, g.array_id, g.array_index, g.array_index);
-    PERFORM sched.update_job(in_pool, in_now, g.array_id);
+    PERFORM sched.derive_state(in_pool, in_now, g.array_id);
 END
 $$;
 
@@ -197,8 +198,8 @@ BEGIN
             IF in_action = 'cancel tasks' THEN
                 PERFORM sched.cancel_job(in_pool, in_now, gang);
             ELSE
-                PERFORM sched.apply_control(in_pool, in_now, gang, in_action,
-                                            in_arguments - ARRAY['tasks', 'throttle', 'at']);
+                PERFORM sched.apply_action(in_pool, in_now, gang, in_action,
+                                           in_arguments - ARRAY['tasks', 'throttle', 'at']);
             END IF;
         END LOOP;
     END LOOP;

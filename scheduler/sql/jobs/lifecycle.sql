@@ -4,9 +4,9 @@
 --      |          ^----------+       (a retry, or the loss of the worker)
 --      +-> aborted                   (a dependency did not succeed)
 
--- Derives a job's state from its counters.
-CREATE OR REPLACE FUNCTION sched.update_job(in_pool int4, in_now timestamptz, in_job_id int8)
-RETURNS void LANGUAGE plpgsql AS $$
+-- Derives a job's state from its counters. True: it is the gang of an array, and has ended.
+CREATE OR REPLACE FUNCTION sched.derive_state(in_pool int4, in_now timestamptz, in_job_id int8)
+RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
     outcome text;
     topic   text;
@@ -25,12 +25,20 @@ BEGIN
     WHERE j.pool = in_pool AND j.job_id = in_job_id
     RETURNING j.state, j.notify, j.array_id INTO outcome, topic, parent;
     IF outcome IN ('pending', 'running') THEN
-        RETURN;
+        RETURN false;
     ELSIF topic IS NOT NULL THEN
         PERFORM sched.add_notice(in_pool, in_job_id);
     END IF;
     PERFORM sched.defer_followers(in_pool, in_job_id);
-    IF parent IS NOT NULL THEN
+    RETURN parent IS NOT NULL;
+END
+$$;
+
+-- Call this after a change of a job's counters.
+CREATE OR REPLACE FUNCTION sched.update_job(in_pool int4, in_now timestamptz, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF sched.derive_state(in_pool, in_now, in_job_id) THEN
         PERFORM sched.end_gang(in_pool, in_now, in_job_id);
     END IF;
 END
@@ -161,24 +169,25 @@ BEGIN
 END
 $$;
 
--- Cancels a job. False: it had ended. The caller holds the pool's lock.
+-- Cancels a job, with the gangs of its tasks. False: it had ended. The caller holds the pool's lock.
 CREATE OR REPLACE FUNCTION sched.cancel_job(in_pool int4, in_now timestamptz, in_job_id int8)
 RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
-    has_gangs bool;
+    id int8;
 BEGIN
-    UPDATE sched.job j SET cancelled_at = coalesce(j.cancelled_at, in_now)
-    WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NULL
-    RETURNING j.members IS NOT NULL INTO has_gangs;
-    IF NOT FOUND THEN
-        RETURN false;
-    END IF;
-    PERFORM sched.drop_unstarted(in_pool, in_job_id, 'cancelled');
-    PERFORM sched.stop_attempts(in_pool, in_job_id, 'cancelled');
-    PERFORM sched.update_job(in_pool, in_now, in_job_id);
-    IF has_gangs THEN
-        PERFORM sched.control_gangs(in_pool, in_now, in_job_id, 'cancel tasks', '{}');
-    END IF;
+    FOREACH id IN ARRAY in_job_id || ARRAY(
+        SELECT g.job_id FROM sched.job g WHERE g.pool = in_pool AND g.array_id = in_job_id
+        AND g.array_id IS NOT NULL AND g.finished_at IS NULL)
+    LOOP
+        UPDATE sched.job j SET cancelled_at = coalesce(j.cancelled_at, in_now)
+        WHERE j.pool = in_pool AND j.job_id = id AND j.finished_at IS NULL;
+        IF NOT FOUND THEN
+            RETURN false;
+        END IF;
+        PERFORM sched.drop_unstarted(in_pool, id, 'cancelled');
+        PERFORM sched.stop_attempts(in_pool, id, 'cancelled');
+        PERFORM sched.update_job(in_pool, in_now, id);
+    END LOOP;
     RETURN true;
 END
 $$;

@@ -62,17 +62,15 @@ DECLARE
 BEGIN
     SELECT r.task_index, r.gang_id INTO first FROM sched.task r
     WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.state = 'failed' ORDER BY r.task_index LIMIT 1;
-    IF first.gang_id IS NOT NULL THEN
-        RETURN QUERY SELECT first.task_index, f.name, f.cause, f.exit_code, f.signal, f.detail
-                     FROM sched.first_failure(in_pool, first.gang_id) f;
-        RETURN;
-    END IF;
+    -- If the task is a gang, the attempt is that of its first failed member.
     RETURN QUERY
-    SELECT a.task_index, s.name, a.cause, a.exit_code, a.signal, a.detail
-    FROM (SELECT r.task_index, r.step, r.attempts FROM sched.task r
-          WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.task_index = first.task_index) t
-    JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = t.step
-    JOIN sched.attempt a ON a.pool = in_pool AND a.job_id = in_job_id
+    SELECT first.task_index, s.name, a.cause, a.exit_code, a.signal, a.detail
+    FROM (SELECT r.job_id, r.task_index, r.step, r.attempts FROM sched.task r
+          WHERE r.pool = in_pool AND r.job_id = coalesce(first.gang_id, in_job_id) AND r.state = 'failed'
+            AND r.task_index >= CASE WHEN first.gang_id IS NULL THEN first.task_index ELSE 0 END
+          ORDER BY r.task_index LIMIT 1) t
+    JOIN sched.step s ON s.pool = in_pool AND s.job_id = t.job_id AND s.step = t.step
+    JOIN sched.attempt a ON a.pool = in_pool AND a.job_id = t.job_id
         AND a.task_index = t.task_index AND a.attempt = t.attempts;
 END
 $$;

@@ -95,6 +95,7 @@ BEGIN
     VALUES (in_pool, in_job_id, in_step, jsonb_strip_nulls(jsonb_build_object(
         'command', s.command, 'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
         'stderr', s.stderr, 'health', s.health, 'umask', s.umask, 'task_name', in_name,
+        'names_cpus', nullif(in_spec ->> 'cpus' IS NOT NULL, false),
         'sandbox', grants, 'atomic', s.atomic, 'review', s.review, 'branch', s.branch, 'controls',
         nullif(extra - ARRAY['retry_delay_s', 'workers', 'exclude', 'spread', 'placement'], '{}')))::text);
 END

@@ -21,8 +21,8 @@ BEGIN
     PERFORM sched.require(jsonb_typeof(coalesce(in_tasks, '[]')) = 'array', 'after_tasks is a list');
     PERFORM sched.require(jsonb_array_length(coalesce(in_tasks, '[]')) <= 1000,
         'a job runs after at most 1000 tasks');
-    PERFORM sched.require(cardinality(arrays) * in_size <= 10000,
-        'at most 10000 tasks of an array can each wait for a corresponding task');
+    PERFORM sched.require(cardinality(arrays) * in_size <= 2000,
+        'at most 2000 tasks of an array can each wait for a corresponding task');
     FOR given IN SELECT e FROM jsonb_array_elements(in_tasks) e LOOP
         PERFORM sched.require(jsonb_typeof(given) = 'object',
             'after_tasks is a list of objects, such as {"job_id": 7, "task_index": 3}');
@@ -148,19 +148,26 @@ BEGIN
 END
 $$;
 
--- Resolves all that a job waits for. It catches up with the tasks that had ended before the job's
--- submission or retry.
+-- Catches up with the tasks that had ended before a job's submission or retry: at once for the
+-- whole job, and in steps for its single tasks.
 CREATE OR REPLACE FUNCTION sched.resolve_task_dependencies(
     in_pool int4, in_now timestamptz, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     d record;
+    r record;
 BEGIN
-    FOR d IN SELECT x.task_index, x.after_job_id, x.after_index, x.kind FROM sched.task_dependency x
-             WHERE x.pool = in_pool AND x.job_id = in_job_id ORDER BY x.task_index
+    FOR d IN SELECT x.after_job_id, x.after_index, x.kind FROM sched.task_dependency x
+             WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = -1
     LOOP
-        PERFORM sched.resolve_task_dependency(in_pool, in_now, in_job_id, d.task_index,
+        PERFORM sched.resolve_task_dependency(in_pool, in_now, in_job_id, -1,
                                               d.after_job_id, d.after_index, d.kind);
+    END LOOP;
+    FOR r IN SELECT x.after_job_id, min(x.after_index) AS low, max(x.after_index) AS high
+             FROM sched.task_dependency x
+             WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index >= 0 GROUP BY x.after_job_id
+    LOOP
+        PERFORM sched.add_task_backlog(in_pool, r.after_job_id, r.low, r.high, 0);
     END LOOP;
 END
 $$;

@@ -77,7 +77,7 @@ pub fn spawn(
     let own_umask = start
         .umask
         .map(|mask| umask(Mode::from_bits_truncate(mask)));
-    let launched = match (&start.sandbox, &start.account) {
+    let launch = || match (&start.sandbox, &start.account) {
         (Some(sandbox), _) => Init::start(start, sandbox, stored, procs).map(|init| Launched {
             pid: init.pid,
             script: None,
@@ -87,6 +87,7 @@ pub fn spawn(
         (None, Some(account)) => account.act(|| start_process(start, stored, procs, pause)),
         (None, None) => start_process(start, stored, procs, pause),
     };
+    let launched = super::affinity::confined(&start.processors, launch);
     own_umask.map(umask);
     launched
 }

@@ -12,6 +12,7 @@
 //! killed with SIGKILL. So does the private copy of a script.
 
 mod account;
+mod affinity;
 mod cgroup;
 mod environment;
 mod fuse;
@@ -29,6 +30,8 @@ mod sys;
 mod tree;
 
 pub(crate) use account::Account;
+pub use affinity::Processors;
+pub(crate) use affinity::Share;
 pub use cgroup::Delegation;
 pub use limits::Limits;
 pub use pool::{ClusterLocation, RUNNER_NAME, Runners};

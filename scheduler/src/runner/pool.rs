@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 use super::cgroup::{Delegation, Group};
 use super::protocol::{Amendments, Cause, Deadline, Ended, Request, Start, context, encode};
-use super::{Host, sys, tree};
+use super::{Host, Processors, sys, tree};
 
 /// The name of a runner in process listings.
 pub const RUNNER_NAME: &str = "task-runner";
@@ -45,6 +45,7 @@ pub struct Runners {
     cgroup: Option<Delegation>,
     hidden: &'static [&'static str],
     open_files: Option<Rlimit>,
+    pub(crate) processors: Option<Processors>,
     pub(crate) host: Option<Arc<dyn Host>>,
     pub(crate) cluster: Option<String>,
     pub(crate) location: Option<ClusterLocation>,
@@ -94,6 +95,7 @@ impl Runners {
             cgroup,
             hidden: &[],
             open_files: None,
+            processors: None,
             host: None,
             cluster: None,
             location: None,
@@ -122,6 +124,11 @@ impl Runners {
             open_files: Some(limit),
             ..self
         }
+    }
+
+    /// Confines each task whose job names its processors to so many of these.
+    pub fn confining_to(self, processors: Option<Processors>) -> Self {
+        Self { processors, ..self }
     }
 
     /// Lets tasks run in a sandbox. Without a host, such tasks are refused.

@@ -79,6 +79,9 @@ pub struct Start {
     /// 0 means no limit, as for `memory`.
     pub cpus: u32,
     pub memory: u64,
+    /// The only processors to run on. Empty for all of the worker's.
+    #[serde(default)]
+    pub processors: Vec<usize>,
     pub time_limit: Option<Duration>,
     pub warning: Option<TaskSignal>,
     /// The time between SIGTERM and SIGKILL, in place of the default.

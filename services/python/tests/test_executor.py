@@ -7,12 +7,13 @@ import sys
 import threading
 import time
 from concurrent.futures import BrokenExecutor
+from functools import partial
 
 import psycopg
 import pytest
 
 from dbos_cluster import Error, TaskDied, TooLarge, connect
-from dbos_cluster.executor import channel, pickles
+from dbos_cluster.executor import channel, pickles, spool
 
 
 def queues(cluster):
@@ -20,10 +21,16 @@ def queues(cluster):
     return [row[0] for row in cluster.connection.execute(query)]
 
 
+def spooled(cluster, depth=2):
+    """The executors' folders, or the files in them."""
+    return cluster.files().glob(spool.ROOT + depth * "/*")
+
+
 @pytest.fixture(autouse=True)
-def no_queue_is_left(cluster):
+def nothing_is_left(cluster):
     yield
     assert queues(cluster) == []
+    assert spooled(cluster, depth=1) == []
 
 
 @pytest.fixture
@@ -46,7 +53,7 @@ def test_exceptions_carry_the_remote_traceback(executor):
     def fail(make_argument):
         raise KeyError(make_argument())
 
-    for argument, kind in ((str, KeyError), (threading.Lock, Error), (lambda: "x" * 2**21, Error)):
+    for argument, kind in ((str, KeyError), (threading.Lock, Error), (partial(bytes, 2**21), KeyError)):
         error = executor.submit(fail, argument).exception()
         assert type(error) is kind
         assert "in fail" in str(error.__cause__)
@@ -54,13 +61,62 @@ def test_exceptions_carry_the_remote_traceback(executor):
     assert isinstance(executor.submit(threading.Lock).exception(), TypeError)
 
 
-def test_calls_and_results_are_limited(executor):
-    with pytest.raises(TooLarge, match="call"):
-        executor.submit(len, bytes(10**8))
-    with pytest.raises(TooLarge, match="result"):
-        executor.submit(bytes, 10**6).result()
-    large = [os.urandom(999_000)] * 8
+def test_large_calls_and_results_travel_as_files(cluster, executor):
+    sizes = [999_000] * 4 + [spool.BODY_BYTES_MAX, 2 * spool.STEP_BYTES + 1]
+    large = [os.urandom(size) for size in sizes]
     assert list(executor.map(bytes, large)) == large
+    assert executor.submit(bytes, 2**21).result() == bytes(2**21)
+    during_call = executor.submit(lambda _: connect().files().find(spool.ROOT), large[-1])
+    assert len(during_call.result()) == 1
+    assert spooled(cluster) == []
+
+
+def test_a_changed_file_is_not_unpickled(cluster, executor, tmp_path, eventually):
+    def wait():
+        while not (tmp_path / "go").exists():
+            time.sleep(0.05)
+
+    executor.submit(wait)
+    future = executor.submit(len, bytes(2**21))
+    eventually(lambda: spooled(cluster))
+    cluster.files().pipe(spooled(cluster)[0], pickles.dump((abs, (1,), {})))
+    (tmp_path / "go").touch()
+    with pytest.raises(Error, match="has changed"):
+        future.result()
+
+
+def test_a_full_quota_fails_only_the_large_calls(cluster, executor):
+    tree = cluster.files().tree
+    tree.rows("SELECT fs.set_quota($1, $2, $3)", 2**20)
+    try:
+        with pytest.raises(TooLarge, match="(?s)call has .* quota"):
+            executor.submit(len, bytes(2**22)).result()
+        with pytest.raises(TooLarge, match="(?s)result has .* quota"):
+            executor.submit(bytes, 2**22).result()
+        assert executor.submit(abs, -1).result() == 1
+    finally:
+        tree.rows("SELECT fs.set_quota($1, $2, NULL)")
+
+
+def test_the_next_executor_removes_the_files_of_a_crashed_one(cluster, executor, eventually):
+    script = (
+        "import time, dbos_cluster; e = dbos_cluster.connect().executor(1);"
+        "e.submit(lambda _: time.sleep(600), bytes(2**21)); print(e.job.id, flush=True); input()"
+    )
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    own_queues = queues(cluster)
+    with subprocess.Popen([sys.executable, "-c", script], **pipes) as submitter:
+        job = cluster.jobs.get(int(submitter.stdout.readline()))
+        eventually(lambda: spooled(cluster))
+        submitter.kill()
+    spool.Spool(cluster.session, 0, executor.job.id).remove_abandoned()
+    assert len(spooled(cluster)) == 1, "its job still runs"
+    job.cancel()
+    job.wait(60)
+    executor.shutdown()
+    assert spooled(cluster) == []
+    for name in set(queues(cluster)) - set(own_queues):
+        cluster.queue(name).drop(force=True)
 
 
 def test_calls_see_folders_that_join_the_path_later(executor, tmp_path, monkeypatch, name):
@@ -121,7 +177,7 @@ def test_stopping_fails_a_running_call(executor, stop, tmp_path, eventually):
 
 
 def test_an_unsigned_call_is_not_run(cluster, executor, tmp_path):
-    call = pickles.dump(((tmp_path / "ran").touch, (), {}), "call")
+    call = pickles.dump(((tmp_path / "ran").touch, (), {}))
     cluster.queue(queues(cluster)[0]).send(bytes(40) + call)
     assert executor.submit(os.listdir, tmp_path).result() == []
 
@@ -129,8 +185,11 @@ def test_an_unsigned_call_is_not_run(cluster, executor, tmp_path):
 @pytest.mark.parametrize("ending", ["pass", "os._exit(0)"])
 def test_a_submitter_that_never_shuts_down_leaves_nothing(cluster, ending):
     script = (
-        "import os, dbos_cluster; e = dbos_cluster.connect().executor(1, orphan_timeout_s=3);"
-        f"print(e.submit(int, e.job.id).result(), flush=True); {ending}"
+        "import os, time, dbos_cluster;"
+        "e = dbos_cluster.connect().executor(1, orphan_timeout_s=3);"
+        "print(e.submit(int, e.job.id).result(), flush=True);"
+        "e.submit(lambda _: time.sleep(1) or bytes(2**21), bytes(2**21));"
+        f"time.sleep(0.5); {ending}"
     )
     cluster.jobs.get(int(subprocess.check_output([sys.executable, "-c", script]))).wait(60)
     assert queues(cluster) == []

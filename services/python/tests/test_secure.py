@@ -26,6 +26,7 @@ def test_calls_act_as_their_owner_and_other_roles_cannot_send_any(login):
     with ann.executor(1) as executor:
         executor.submit(lambda: connect().files().pipe("/from-task", b"hi")).result()
         assert "secret-of-ann" not in executor.submit(lambda: str(os.environ)).result()
+        assert executor.submit(bytes, bytes(2**21)).result() == bytes(2**21)
         queues = ann.connection.execute("SELECT queue FROM mq.queues").fetchall()
         assert len(queues) == 2
         for (queue,) in queues:

@@ -67,6 +67,8 @@ pub struct Options {
     pub shard: i32,
     /// The cgroup v2 below which it enforces limits. The default is its own, if that is delegated.
     pub cgroup: Option<PathBuf>,
+    /// Confine each task whose job names its processors to that many.
+    pub confine_cpus: bool,
     /// Run only the tasks of `dbos task`.
     pub no_jobs: bool,
     /// For `dbos task`: the partition key, the id within it, and the number of slots.
@@ -92,6 +94,7 @@ impl Default for Options {
             node: None,
             shard: 0,
             cgroup: None,
+            confine_cpus: false,
             no_jobs: false,
             key: 0,
             id: None,
@@ -176,6 +179,9 @@ pub fn run_in_background<'a>(
 /// The worker takes its tasks through `urls`, which may name another role than the target's.
 async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Totals> {
     let cgroup = delegation(&options)?;
+    let processors = options
+        .confine_cpus
+        .then(scheduler::runner::Processors::own);
     let client = client_at(&urls, &options.target).await?;
     let task_client = if role == (Role::Background { takes_tasks: false }) {
         client.clone()
@@ -191,6 +197,7 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
         runners: Runners::new(options.runner.clone(), vec!["runner".into()], cgroup)
             .with_cluster(options.target.name.clone().filter(|name| name != "default"))
             .with_location(location(&options.target)?)
+            .confining_to(processors.transpose()?)
             .with_sandbox_host(Arc::new(host))
             .hiding(hidden_variables(&urls))
             .with_open_files(dbos_operation::inherited::open_files()),

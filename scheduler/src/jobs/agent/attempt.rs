@@ -19,7 +19,7 @@ use super::owner::{Owner, harmless_variables};
 use super::sandbox::{self, Access, Identity, Sandboxes};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
-use crate::runner::{Amendments, Cause, Deadline, Ended, Link, Output, Runners, Start};
+use crate::runner::{Amendments, Cause, Deadline, Ended, Link, Output, Runners, Share, Start};
 use crate::steps::pmi::Abort;
 use crate::worker::may_pass;
 
@@ -125,6 +125,7 @@ struct Prepared {
     atomic: Option<Atomic>,
     member: Option<Member>,
     _allocation: Allocation,
+    _processors: Option<Share>,
 }
 
 async fn prepare(
@@ -148,7 +149,16 @@ async fn prepare(
     }
     let (is_atomic, is_reviewed, branch) = (launch.atomic, launch.review, launch.branch.clone());
     let mut allocation = Allocation::of(context, order, &launch, wanted.is_some());
+    let confinement = context
+        .runners
+        .processors
+        .as_ref()
+        .zip(order.named_cpus(&launch));
+    let share = confinement.map(|(processors, count)| processors.take(count));
     let (mut start, check) = order.prepare(launch, gpus.as_deref(), &defaults, owner.as_ref())?;
+    if let Some(share) = &share {
+        start.processors.clone_from(&share.numbers);
+    }
     if wanted.is_none() {
         super::discovery::set_variables(&context.runners, owner.as_ref(), &mut start)?;
     }
@@ -190,6 +200,7 @@ async fn prepare(
         atomic,
         member,
         _allocation: allocation,
+        _processors: share,
     })
 }
 

@@ -51,6 +51,9 @@ pub struct Launch {
     /// The job was submitted under the access rules.
     #[serde(default)]
     pub owned: bool,
+    /// The job has not left its processors to the default.
+    #[serde(default)]
+    names_cpus: bool,
     command: Vec<String>,
     script: Option<String>,
     pub cwd: Option<PathBuf>,
@@ -114,6 +117,12 @@ impl Order {
 
     pub fn is_service(&self) -> bool {
         self.kind == "service"
+    }
+
+    /// The number of processors, if the job has named it.
+    pub fn named_cpus(&self, launch: &Launch) -> Option<usize> {
+        // An update, or an older scheduler, leaves no mark.
+        (launch.names_cpus || self.cpus > 1).then_some(self.cpus as usize)
     }
 
     pub fn launch(&self) -> serde_json::Result<Launch> {

@@ -127,7 +127,7 @@ async fn missing_tasks_are_refused(pool: Pool) {
             "only the tasks of an array",
         ),
         (corresponding(6), "P0002 there is no array 1 with a task 6"),
-        (corresponding(20_000), "at most 10000 tasks"),
+        (corresponding(4000), "at most 2000 tasks"),
     ] {
         spec["command"] = json!(["true"]);
         let refusal = pool

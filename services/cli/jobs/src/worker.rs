@@ -42,6 +42,9 @@ pub struct WorkerArgs {
     /// Enforce limits in groups below this cgroup v2 [default: the worker's own, if delegated]
     #[arg(long, value_name = "DIR")]
     cgroup: Option<PathBuf>,
+    /// Confine each task that names its processors to that many, through its CPU affinity
+    #[arg(long, conflicts_with = "no_jobs")]
+    confine_cpus: bool,
     /// Run only the tasks of `dbos task`, and no jobs
     #[arg(long)]
     no_jobs: bool,
@@ -78,6 +81,7 @@ pub async fn run(args: WorkerArgs) -> Result<()> {
         node: args.node,
         shard: args.shard,
         cgroup: args.cgroup,
+        confine_cpus: args.confine_cpus,
         no_jobs: args.no_jobs,
         key: args.key,
         id: args.id,

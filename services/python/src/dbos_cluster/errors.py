@@ -14,7 +14,7 @@ class JobFailed(Error):
 
 
 class TooLarge(Error, ValueError):
-    """A pickled call or result exceeds the executor's limit."""
+    """A pickled call or result fits no message, and cannot be stored as a file."""
 
 
 class TaskDied(Error):

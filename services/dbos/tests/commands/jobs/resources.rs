@@ -1,4 +1,4 @@
-//! The memory of tasks without a cgroup, and workers that die.
+//! The memory and the processors of tasks without a cgroup, and workers that die.
 
 use rustix::process::{Pid, Signal, kill_process};
 use testkit::wait_until;
@@ -24,6 +24,27 @@ fn memory_means_the_resident_memory_of_all_processes() {
         site.assert_fails(&python(&format!("{hog}; time.sleep(60)")), 137, "memory");
     }
     assert_eq!(site.ok("run -- cat /proc/self/oom_score_adj"), "1000\n");
+}
+
+#[test]
+fn a_worker_confines_only_the_tasks_that_name_their_processors() {
+    let site = Site::new(1);
+    let _confining = site.worker("--cpus 4096 --label confining --confine-cpus");
+    let _plain = site.worker("--label plain");
+    let all = site.sh("env -i nproc");
+    let nproc = |options: &str| site.ok(&format!("run {options} -- env -i nproc"));
+    assert_eq!(nproc("--constraint confining --cpus 1"), "1\n");
+    assert_eq!(nproc("--constraint confining"), all);
+    assert_eq!(nproc("--constraint confining --cpus 4096"), all);
+    assert_eq!(nproc("--constraint confining --cpus 1 --sandbox"), "1\n");
+    assert_eq!(nproc("--constraint plain --cpus 1"), all);
+
+    let list = "grep Cpus_allowed_list /proc/self/status >> lists; sleep 600";
+    site.submit(&format!(
+        "--constraint confining --cpus 1 --array 1-2 -- sh -c '{list}'"
+    ));
+    let lists = site.lines("lists", 2);
+    assert_eq!(lists[0] == lists[1], all == "1\n", "{lists:?}");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 An executor is one array job and two queues, for calls and for results (`channel`). The submitter
 (`client`) sends only a window of its calls (`backlog`), so the others can still be cancelled.
+A call or an outcome that fits no message travels as a file (`spool`).
 
 Each task has two processes. The interpreter (`interpreter`) runs one call after another. Its
 supervisor (`task`) uses the queues, so a call that holds the GIL keeps its lease, and a call that

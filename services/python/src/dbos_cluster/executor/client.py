@@ -9,21 +9,23 @@ import secrets
 import sys
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
-from contextlib import closing
+from contextlib import closing, suppress
 from types import TracebackType
 from typing import ParamSpec, TypeVar
 
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from ..discovery import SLURM_VARIABLE, URL_VARIABLE
-from ..errors import Error
+from ..errors import Error, TooLarge
 from ..jobs import UNFINISHED, Job, Jobs
 from ..session import Row
 from . import pickles
 from .backlog import Backlog
-from .channel import BATCH_MESSAGES_MAX, SETTINGS_VARIABLE, Channel, retry
+from .channel import BATCH_MESSAGES_MAX, SETTINGS_VARIABLE, Channel, Envelope, retry
+from .spool import Spool, is_reference, needs_file
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -77,6 +79,8 @@ class Executor(concurrent.futures.Executor):
             with closing(self._outbound.session), closing(self._inbound.session):
                 self._outbound.drop()
             raise
+        self._call_files: dict[int, bytes] = {}
+        self._heartbeat_at = 0.0
         self._collector = threading.Thread(target=self._collect, daemon=True)
         self._sender = threading.Thread(target=self._run, daemon=True)
         atexit.register(self.shutdown)
@@ -84,14 +88,14 @@ class Executor(concurrent.futures.Executor):
         self._sender.start()
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        """Pickles the call at once, and raises `TooLarge` or pickle's error if that fails."""
+        """Pickles the call at once, and raises pickle's error if that fails."""
         if self._pid != os.getpid():
             raise Error("a forked process cannot use its parent's executor; start another one")
-        call = pickles.dump((fn, args, kwargs), "call")
+        call = pickles.dump((fn, args, kwargs))
         if self._path is not None and (path := _search_path()) != self._path:
             # This process may have changed its directory since the tasks started.
             path = [one if one in self._path else os.path.abspath(one) for one in path]
-            call = pickles.dump((pickles.run_with_path, (path, call), {}), "call")
+            call = pickles.dump((pickles.run_with_path, (path, call), {}))
         future: Future[T] = Future()
         self._backlog.add(future, call)
         return future
@@ -124,19 +128,25 @@ class Executor(concurrent.futures.Executor):
 
     def _run(self) -> None:
         job = Job(self._outbound.session, self.job.pool, self.job.id)
+        spool = Spool(self._outbound.session, job.pool, job.id)
         try:
-            self._send(job)
+            self._send(job, spool)
         except BaseException as error:
             self._backlog.fail(f"cannot send calls to job {job.id}: {error}")
         try:
             self._clean_up(job)
         except Exception as error:
             logger.warning("cannot remove the queues or the tasks of job %d: %s", job.id, error)
-        self._outbound.session.close()
         self._collector.join()
+        try:
+            spool.remove()
+            spool.remove_abandoned()
+        except Exception as error:
+            logger.warning("cannot remove the files of executors: %s", error)
+        self._outbound.session.close()
         atexit.unregister(self.shutdown)
 
-    def _send(self, job: Job) -> None:
+    def _send(self, job: Job, spool: Spool) -> None:
         if warning := retry(job.warning):
             logger.warning("job %d: %s", job.id, warning)
         check_at = 0.0
@@ -144,9 +154,34 @@ class Executor(concurrent.futures.Executor):
             if time.monotonic() >= check_at:
                 if retry(job.state) not in UNFINISHED:
                     self._backlog.fail(f"the executor's tasks have ended: {retry(job.summary)}")
-                self._outbound.send_heartbeat()
+                self._send_heartbeat()
                 check_at = time.monotonic() + CHECK_INTERVAL_S
-            self._outbound.calls.send(self._backlog.take(check_at - time.monotonic()))
+            calls = self._backlog.take(check_at - time.monotonic())
+            large = [number for number, call in calls.items() if needs_file(call)]
+            large_calls = {number: calls.pop(number) for number in large}
+            self._outbound.calls.send(calls)
+            for number in large:
+                self._send_as_file(spool, number, large_calls.pop(number))
+
+    def _send_heartbeat(self) -> None:
+        if time.monotonic() >= self._heartbeat_at:
+            self._heartbeat_at = time.monotonic() + CHECK_INTERVAL_S / 2
+            self._outbound.send_heartbeat()
+
+    def _send_as_file(self, spool: Spool, number: int, call: bytes) -> None:
+        if self._backlog.is_finished:
+            return
+        if not spool.has_written:
+            with suppress(OSError):  # The shutdown tries again, and reports an error.
+                retry(spool.remove_abandoned)
+        try:
+            reference = spool.pack(call, "call", self._send_heartbeat)
+        except TooLarge as error:
+            if future := self._backlog.finish(number):
+                future.set_exception(error)
+            return
+        self._call_files[number] = reference
+        self._outbound.calls.send({number: reference})
 
     def _clean_up(self, job: Job) -> None:
         """An idle task exits when the queues are gone. Others are cancelled."""
@@ -157,17 +192,42 @@ class Executor(concurrent.futures.Executor):
             retry(job.cancel)
 
     def _collect(self) -> None:
+        queue = self._inbound.results
+        spool = Spool(self._inbound.session, self.job.pool, self.job.id)
+        # The results whose files are still to be read.
+        unread: deque[Envelope] = deque()
+
+        def receive(wait_s: float = 0) -> None:
+            results = queue.receive(BATCH_MESSAGES_MAX, wait_s)
+            for result in results:
+                if is_reference(result.body):
+                    unread.append(result)
+                else:
+                    self._resolve(spool, result.number, result.body)
+            queue.ack(results)
+
         try:
             while not self._backlog.is_finished:
-                results = self._inbound.results.receive(BATCH_MESSAGES_MAX, CHECK_INTERVAL_S)
-                for result in results:
-                    if future := self._backlog.finish(result.number):
-                        pickles.resolve(future, result.body)
-                self._inbound.results.ack(results)
+                if not unread:
+                    receive(CHECK_INTERVAL_S)
+                    continue
+                result = unread.popleft()
+                try:
+                    outcome = spool.unpack(result.body, receive)
+                except Error as error:
+                    outcome = pickles.failure(error)
+                spool.discard(result.body)
+                self._resolve(spool, result.number, outcome)
         except BaseException as error:
             self._backlog.fail(f"cannot receive the results of job {self.job.id}: {error}")
         finally:
             self._inbound.session.close()
+
+    def _resolve(self, spool: Spool, number: int, outcome: bytes) -> None:
+        if reference := self._call_files.pop(number, None):
+            spool.discard(reference)
+        if future := self._backlog.finish(number):
+            pickles.resolve(future, outcome)
 
 
 def _search_path() -> list[str]:

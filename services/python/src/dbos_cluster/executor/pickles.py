@@ -1,7 +1,6 @@
 """The pickled forms of calls and of their outcomes."""
 
 import importlib
-import io
 import pickle
 import sys
 import traceback
@@ -10,40 +9,21 @@ from typing import Any
 
 import cloudpickle
 
-from ..errors import Error, RemoteTraceback, TooLarge
+from ..errors import Error, RemoteTraceback
 
-# With its header, a pickle fits into a message of 1 MiB.
-PICKLE_BYTES_MAX = 1_000_000
 TRACEBACK_CHARACTERS_MAX = 10_000
 
 
-class _BoundedBuffer(io.BytesIO):
-    """Stops the pickler at the limit, so that a huge value is refused quickly."""
-
-    def __init__(self, subject: str) -> None:
-        self._subject = subject
-
-    def write(self, data: Any, /) -> int:
-        view = memoryview(data)
-        if self.tell() + view.nbytes > PICKLE_BYTES_MAX:
-            raise TooLarge(
-                f"the pickled {self._subject} exceeds {PICKLE_BYTES_MAX:,} bytes; "
-                "put large data into a file, and pass its path"
-            )
-        return super().write(view.tobytes(order="A"))
-
-
-def dump(value: object, subject: str) -> bytes:
-    buffer = _BoundedBuffer(subject)
-    cloudpickle.dump(value, buffer)
-    return buffer.getvalue()
+def dump(value: object) -> bytes:
+    pickled: bytes = cloudpickle.dumps(value)
+    return pickled
 
 
 def run(call: bytes) -> bytes:
     """Runs a call, and returns its outcome: a pickled value, and a traceback if it was raised."""
     try:
         function, args, kwargs = pickle.loads(call)
-        return pickle.dumps((dump(function(*args, **kwargs), "result"), None))
+        return pickle.dumps((dump(function(*args, **kwargs)), None))
     except BaseException as error:
         return failure(error)
 
@@ -64,7 +44,7 @@ def failure(error: BaseException) -> bytes:
         half = TRACEBACK_CHARACTERS_MAX // 2
         text = f"{text[:half]}\n...\n{text[-half:]}"
     try:
-        pickled = dump(error, "exception")
+        pickled = dump(error)
         pickle.loads(pickled)
     except Exception:
         pickled = pickle.dumps(Error(traceback.format_exception_only(error)[0][:1000].strip()))

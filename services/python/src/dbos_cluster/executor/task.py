@@ -7,12 +7,13 @@ import time
 from collections import deque
 
 from ..discovery import default_conninfo
-from ..errors import TaskDied
+from ..errors import Error, TaskDied, TooLarge
 from ..jobs import Job
 from ..session import Session
 from . import pickles
 from .channel import LEASE_S, QUEUE_IS_GONE, SETTINGS_VARIABLE, Channel, Envelope, change_lease
 from .interpreter import Interpreter
+from .spool import Spool, is_reference
 
 # A task leases about this much work at once, so that short calls share their commits.
 BATCH_S = 0.1
@@ -25,8 +26,11 @@ class Orphaned(Exception):
 
 
 class Supervisor:
-    def __init__(self, channel: Channel, interpreter: Interpreter, orphan_timeout_s: float) -> None:
+    def __init__(
+        self, channel: Channel, spool: Spool, interpreter: Interpreter, orphan_timeout_s: float
+    ) -> None:
         self._channel = channel
+        self._spool = spool
         self._interpreter = interpreter
         self._orphan_timeout_s = orphan_timeout_s
         self._unstarted: deque[Envelope] = deque()
@@ -52,17 +56,28 @@ class Supervisor:
     def _run(self, call: Envelope) -> bytes:
         if call.message.deliveries > DELIVERIES_MAX:
             return pickles.failure(TaskDied(f"{DELIVERIES_MAX} tasks died while running the call"))
-        if call.message.deliveries > 1:
-            self._flush()  # If this call kills its task again, no other call shares the blame.
-        self._interpreter.start(call.body)
+        if call.message.deliveries > 1 or is_reference(call.body):
+            self._flush()  # If this call kills its task, no other call shares the blame.
         extended_at = time.monotonic()
-        while (outcome := self._interpreter.outcome(2 * BATCH_S)) is None:
+
+        def keep_alive() -> None:
+            nonlocal extended_at
             self._flush()  # A slow call must not hold up the rest of its batch.
             self._check_submitter()
             if time.monotonic() - extended_at > LEASE_S / 5:
                 change_lease(call.message.extend)
                 extended_at = time.monotonic()
-        return outcome
+
+        try:
+            self._interpreter.start(self._spool.unpack(call.body, keep_alive))
+        except Error as error:
+            return pickles.failure(error)
+        while (outcome := self._interpreter.outcome(2 * BATCH_S)) is None:
+            keep_alive()
+        try:
+            return self._spool.pack(outcome, "result", keep_alive)
+        except TooLarge as error:
+            return pickles.failure(error)
 
     def _flush(self) -> None:
         """Sends the outcomes, and returns the unstarted calls to the queue."""
@@ -90,15 +105,22 @@ def main() -> None:
         )
     sys.path[:0] = settings["path"]
     channel = Channel(Session(default_conninfo()), settings["name"], settings["key"])
+    job = Job(channel.session, settings["pool"], int(os.environ["DBOS_JOB_ID"]))
+    spool = Spool(channel.session, job.pool, job.id)
     interpreter = Interpreter()
     try:
-        Supervisor(channel, interpreter, settings["orphan_timeout_s"]).serve()
+        Supervisor(channel, spool, interpreter, settings["orphan_timeout_s"]).serve()
     except QUEUE_IS_GONE:
-        pass  # The executor has shut down.
+        # The executor has shut down, perhaps before this task stored its last result.
+        if spool.has_written:
+            spool.remove()
     except Orphaned:
         print("the submitter is silent, so its executor ends", file=sys.stderr)
-        channel.drop()
-        Job(channel.session, settings["pool"], int(os.environ["DBOS_JOB_ID"])).cancel()
+        try:
+            spool.remove()
+        finally:
+            channel.drop()
+            job.cancel()
     finally:
         interpreter.stop()
 
