@@ -53,7 +53,11 @@ def test_exceptions_carry_the_remote_traceback(executor):
     def fail(make_argument):
         raise KeyError(make_argument())
 
-    for argument, kind in ((str, KeyError), (threading.Lock, Error), (partial(bytes, 2**21), KeyError)):
+    for argument, kind in (
+        (str, KeyError),
+        (threading.Lock, Error),
+        (partial(bytes, 2**21), KeyError),
+    ):
         error = executor.submit(fail, argument).exception()
         assert type(error) is kind
         assert "in fail" in str(error.__cause__)

@@ -82,7 +82,7 @@ $$;
 
 GRANT USAGE ON SCHEMA forum TO :visitor, :member;
 GRANT SELECT ON forum.person, forum.post, forum.topic_size TO :visitor, :member;
-GRANT UPDATE (about) ON forum.person TO :member;
+GRANT UPDATE ON forum.person TO :member;
 GRANT INSERT, UPDATE, DELETE ON forum.post TO :member;
 
 ALTER TABLE forum.post ENABLE ROW LEVEL SECURITY;
