@@ -221,6 +221,14 @@ pub(super) fn part_of(catalog: &Catalog, oid: u32) -> Option<(u32, Part)> {
     catalog.part_oids(PartOids::of).parts.get(&oid).copied()
 }
 
+/// `NAME_OID`, with the name cut so that the whole fits into an identifier.
+pub(super) fn specific_name(name: &str, oid: u32) -> String {
+    const NAME_BYTES_MAX: usize = 63;
+    let suffix = format!("_{oid}");
+    let kept = name.floor_char_boundary(NAME_BYTES_MAX - suffix.len());
+    format!("{}{suffix}", &name[..kept])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -235,12 +243,4 @@ mod tests {
         assert!(all.oids.iter().any(is_moved));
         assert_eq!(all.parts.len(), 100_000);
     }
-}
-
-/// `NAME_OID`, with the name cut so that the whole fits into an identifier.
-pub(super) fn specific_name(name: &str, oid: u32) -> String {
-    const NAME_BYTES_MAX: usize = 63;
-    let suffix = format!("_{oid}");
-    let kept = name.floor_char_boundary(NAME_BYTES_MAX - suffix.len());
-    format!("{}{suffix}", &name[..kept])
 }
