@@ -76,6 +76,9 @@ BEGIN
     END LOOP;
     IF NOT waits THEN
         PERFORM sched.queue_ready(in_pool, in_now, in_job_id);
+    ELSE
+        -- The arrays of tasks that have ended may expire while this job waits.
+        PERFORM sched.resolve_task_dependencies(in_pool, in_now, in_job_id);
     END IF;
 END
 $$;

@@ -49,8 +49,8 @@ DECLARE
     env  jsonb := coalesce(spec -> 'env', '{}');
 BEGIN
     -- A gang empties its files, unless it is told that other tasks write them too.
-    IF replace(spec ->> 'stdout', '%%', '') !~ '%[0-9]*[ajJ]'
-        OR replace(spec ->> 'stderr', '%%', '') !~ '%[0-9]*[ajJ]'
+    IF replace(spec ->> 'stdout', '%%', '') !~ '%[0-9]*[ajJ]|^/dev/null$'
+        OR replace(spec ->> 'stderr', '%%', '') !~ '%[0-9]*[ajJ]|^/dev/null$'
     THEN
         env := env || '{"DBOS_TASK_OPEN_MODE": "append"}';
     END IF;

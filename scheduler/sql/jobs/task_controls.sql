@@ -96,6 +96,7 @@ DECLARE
     j     record;
     t     record;
     total int4 := 0;
+    waits bool := false;
 BEGIN
     SELECT x.kind, x.cancelled_at, x.finished_at INTO j FROM sched.job x
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
@@ -107,7 +108,7 @@ BEGIN
     END IF;
     PERFORM sched.split_tasks(in_pool, in_now, in_job_id, in_low);
     PERFORM sched.split_tasks(in_pool, in_now, in_job_id, in_high + 1);
-    FOR t IN SELECT x.task_index, x.state, (x.task_index - x.first_index) / x.stride + 1 AS tasks
+    FOR t IN SELECT x.task_index, x.state, x.blockers, (x.task_index - x.first_index) / x.stride + 1 AS tasks
              FROM sched.task x
              WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index BETWEEN in_low AND in_high
                AND x.state IN ('succeeded', 'failed', 'cancelled', 'aborted')
@@ -121,10 +122,17 @@ BEGIN
             aborted = x.aborted - (t.state = 'aborted')::int4 * t.tasks, cancelled_at = NULL,
             admission = coalesce(x.admission, x.job_id)
         WHERE x.pool = in_pool AND x.job_id = in_job_id;
-        UPDATE sched.task x SET failures = 0, losses = 0
+        UPDATE sched.task x SET state = 'waiting', failures = 0, losses = 0
         WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = t.task_index;
-        PERFORM sched.enqueue(in_pool, in_now, in_job_id, t.task_index, NULL);
+        IF t.blockers > 0 THEN
+            waits := true;
+        ELSE
+            PERFORM sched.enqueue(in_pool, in_now, in_job_id, t.task_index, NULL);
+        END IF;
     END LOOP;
+    IF waits THEN
+        PERFORM sched.resolve_task_dependencies(in_pool, in_now, in_job_id);
+    END IF;
     IF total > 0 THEN
         PERFORM sched.update_job(in_pool, in_now, in_job_id);
     END IF;

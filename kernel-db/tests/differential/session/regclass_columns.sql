@@ -45,3 +45,12 @@ ALTER TABLE log RENAME TO journal;
 ALTER TABLE named ALTER rel TYPE text;
 SELECT * FROM named;
 CREATE INDEX ON named ((name::oid));
+CREATE INDEX ON named (rel) WHERE name IS NOT NULL;
+-- A default follows its relation.
+CREATE TABLE target (a int);
+CREATE TABLE defaults (k int, one regclass DEFAULT 'target', many regclass[] DEFAULT '{target,NULL,journal}');
+ALTER TABLE defaults ADD later regclass DEFAULT ('target');
+ALTER TABLE target RENAME TO "Old target";
+CREATE TABLE target (a int);
+INSERT INTO defaults VALUES (1);
+SELECT * FROM defaults;

@@ -25,6 +25,15 @@ CALL make('made');
 SELECT count(*) FROM made;
 CREATE PROCEDURE double(INOUT v anyelement) LANGUAGE plpgsql AS $$ BEGIN v := v + v; END $$;
 CALL double(1.5);
+CREATE TYPE pair AS (a text, b text);
+CREATE PROCEDURE set_b(INOUT r pair) LANGUAGE plpgsql AS $$ BEGIN r.b := 'z'; END $$;
+CREATE FUNCTION with_b() RETURNS pair LANGUAGE plpgsql AS $$ DECLARE x pair := ('a', 'b'); BEGIN CALL set_b(x); RETURN x; END $$;
+SELECT with_b()::text;
+-- differs: not built: a record variable as an output of CALL
+DO $$ DECLARE x record; BEGIN x := ('a', 'b')::pair; CALL set_b(x); END $$;
+CREATE PROCEDURE many(VARIADIC a int[]) LANGUAGE sql AS 'SELECT 1';
+COMMENT ON PROCEDURE many(VARIADIC a integer[]) IS 'as pg_dump names it';
+DROP PROCEDURE many(VARIADIC int[]);
 -- A procedure is no function.
 SELECT open_account(7);
 SELECT * FROM open_account(7);

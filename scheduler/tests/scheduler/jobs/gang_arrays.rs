@@ -24,6 +24,7 @@ async fn whole_gangs_start_and_report_to_their_array(pool: Pool) {
     let mut worker = pool.worker(json!({"cpus": 5})).await;
     let mut spec = array(3);
     spec["stdout"] = "%A-%3a-%%a-%j-%".into();
+    spec["stderr"] = "/dev/null".into();
     pool.submit(spec).await;
     assert_eq!(
         worker.sync().await,
@@ -33,6 +34,7 @@ async fn whole_gangs_start_and_report_to_their_array(pool: Pool) {
     let launch = &pool.values(launch).await[0];
     assert_eq!(launch["stdout"], "1000000001-002-%%a-%j-%");
     assert_eq!(launch["env"]["SLURM_ARRAY_TASK_ID"], "2");
+    assert_eq!(launch["env"]["DBOS_TASK_OPEN_MODE"], Value::Null);
     let follower = pool
         .submit(json!({"after_tasks": [{"job_id": 1, "task_index": 1}]}))
         .await;
@@ -49,6 +51,10 @@ async fn whole_gangs_start_and_report_to_their_array(pool: Pool) {
         ["succeeded", "failed", "running"]
     );
     pool.assert_consistent().await;
+    pool.run("UPDATE sched.pool SET keep = '0' WHERE pool = $1")
+        .await;
+    let expired: Option<i64> = pool.0.call("SELECT sched.expire($1)", &[]).await.unwrap();
+    assert_eq!(expired, None, "the array still needs its gangs");
     worker.finish_all().await;
     assert_eq!(pool.state(1).await, "failed");
     let failure = "SELECT ARRAY[task_index, exit_code] AS v FROM sched.first_failure($1, 1)";

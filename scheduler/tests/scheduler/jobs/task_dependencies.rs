@@ -16,6 +16,8 @@ async fn dependencies_name_tasks() {
         a_cancel_reaches_the_followers_of_unstarted_tasks(Pool::new(&client, 3).await).await;
         many_followers_are_resolved_in_steps(Pool::new(&client, 4).await).await;
         missing_tasks_are_refused(Pool::new(&client, 5).await).await;
+        met_dependencies_outlast_their_array(Pool::new(&client, 6).await).await;
+        a_requeued_task_still_needs_its_counterpart(Pool::new(&client, 7).await).await;
     })
     .await;
 }
@@ -103,6 +105,49 @@ async fn many_followers_are_resolved_in_steps(pool: Pool) {
     assert_eq!(pool.count("queue", "true").await, 300);
     assert_eq!(pool.state(corresponding).await, "aborted");
     assert_eq!(pool.count("task_backlog", "true").await, 0);
+    pool.assert_consistent().await;
+}
+
+async fn met_dependencies_outlast_their_array(pool: Pool) {
+    let mut worker = pool.worker(json!({"cpus": 16})).await;
+    let array = pool.submit(json!({"array": [[1, 1, 1]]})).await;
+    worker.sync().await;
+    worker.finish_all().await;
+    let gate = pool.submit(json!({})).await;
+    let mut whole = after(array, 1, "success");
+    whole["after"] = json!([gate]);
+    let whole = pool.submit(whole).await;
+    let each = json!({"array": [[1, 1, 1]], "after_corresponding": [array], "after": [gate]});
+    let each = pool.submit(each).await;
+    worker.sync().await;
+    pool.run("UPDATE sched.pool SET keep = '0' WHERE pool = $1")
+        .await;
+    let expired: Option<i64> = pool.0.call("SELECT sched.expire($1)", &[]).await.unwrap();
+    assert_eq!(expired, Some(array));
+    for _ in 0..2 {
+        pool.run(&format!("SELECT sched.purge($1, {array})")).await;
+    }
+    assert_eq!(pool.count("job", &format!("job_id = {array}")).await, 0);
+    let started = worker.exit((gate, 0, 1), 0).await;
+    assert_eq!(started, [(whole, 0, 1), (each, 1, 1)]);
+}
+
+async fn a_requeued_task_still_needs_its_counterpart(pool: Pool) {
+    let mut worker = pool.worker(json!({"cpus": 16})).await;
+    let first = pool.submit(json!({"array": [[1, 2, 1]]})).await;
+    let spec = json!({"array": [[1, 2, 1]], "after_corresponding": [first]});
+    let second = pool.submit(spec).await;
+    worker.sync().await;
+    worker.exit((first, 2, 1), 1).await;
+    assert_eq!(worker.exit((first, 1, 1), 0).await, [(second, 1, 1)]);
+    let requeue = |job: i64| format!("SELECT sched.requeue($1, {job}, '[[2, 2, 1]]')");
+    pool.run(&requeue(second)).await;
+    assert_eq!(worker.sync().await, []);
+    assert_eq!(pool.task_states(second).await, ["running", "aborted"]);
+    pool.run(&requeue(first)).await;
+    pool.run(&requeue(second)).await;
+    assert_eq!(worker.sync().await, [(first, 2, 2)]);
+    assert_eq!(worker.exit((first, 2, 2), 0).await, [(second, 2, 1)]);
     pool.assert_consistent().await;
 }
 

@@ -247,6 +247,18 @@ pub(crate) fn stored_default(
     column: &ColumnDef,
     expr: &Expr,
 ) -> Result<String> {
+    let mut inner = expr;
+    while let Expr::Nested(nested) = inner {
+        inner = nested;
+    }
+    // Only the literal of a cast follows its relation through a rename.
+    if column.data_type.scalar() == DataType::Regclass
+        && let Expr::Value(literal) = inner
+        && let Some(text) = literal.value.clone().into_string()
+    {
+        let cast = format!("{}::{}", plain_literal(&text), column.data_type);
+        return stored_default(change, column, &parser::parse_expression(&cast)?);
+    }
     match bind::spelled_out(expr, column.data_type, column.max_len) {
         Some(literal) => Ok(literal),
         None => stored_text(

@@ -73,6 +73,16 @@ pub(crate) fn check_nesting(
                 "types nest at most {DEPTH_MAX} deep, with {FIELDS_MAX} fields in all"
             )));
         }
+        // A nested value would keep showing its relation's old name.
+        if path.len() > 1
+            && matches!(object, Object::Table(_))
+            && field.data_type.scalar() == DataType::Regclass
+        {
+            return Err(Error::unsupported(format!(
+                "a field of type regclass in the nested row type \"{}\"",
+                object.name()
+            )));
+        }
         let Some(inner) = field.declared_type().user_id() else {
             continue;
         };

@@ -6,6 +6,7 @@ use super::array::all_argument;
 use super::coerce::{no_operator, parameter};
 use super::inline::is_plain;
 use super::rows::row_fields;
+use super::stored_names::without_current_name;
 use super::{Binder, Typed};
 use crate::cast::{self, CastContext};
 use crate::plan::{CompareOp, Expr};
@@ -312,7 +313,7 @@ impl Binder<'_> {
         }
         Ok(Typed::new(
             Expr::IsNull {
-                expr: Box::new(bound.expr),
+                expr: Box::new(without_current_name(bound.expr)),
                 negated,
             },
             DataType::Bool,

@@ -4,6 +4,7 @@
 //! search path. It is rewritten when such an object is renamed or moved. Function bodies are not
 //! treated this way: as in PostgreSQL, they are resolved when they are called.
 
+use std::cell::RefCell;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{self, Ident, ObjectName, SelectItem, TableFactor, VisitMut, VisitorMut};
@@ -11,6 +12,7 @@ use sqlparser::ast::{self, Ident, ObjectName, SelectItem, TableFactor, VisitMut,
 use super::names::column_name;
 use crate::catalog::{Catalog, PG_CATALOG, PG_TEMP, Relation};
 use crate::functions::is_function;
+use crate::{DataType, Value, array, text};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::{self, parse_query};
 use kernel_sql_syntax::print::query_text;
@@ -54,6 +56,11 @@ pub fn name_in_text(text: &str) -> Result<(Option<String>, String)> {
 pub(super) fn is_regclass(data_type: &ast::DataType) -> bool {
     let written = data_type.to_string().to_lowercase();
     written.trim_start_matches("pg_catalog.") == "regclass"
+}
+
+fn is_regclass_array(data_type: &ast::DataType) -> bool {
+    use ast::{ArrayElemTypeDef::SquareBracket, DataType::Array};
+    matches!(data_type, Array(SquareBracket(element, _)) if is_regclass(element))
 }
 
 /// An identifier that is quoted only if it has to be.
@@ -244,9 +251,26 @@ impl<'a> Renamer<'a> {
     /// The literal in `'name'::regclass`.
     fn regclass(&mut self, literal: &mut ast::Expr) -> Option<()> {
         let text = string_of(literal)?;
-        let (schema, name) = name_in_text(text).ok()?;
-        *text = self.relation(schema.as_deref(), &name)?.to_string();
+        *text = self.relation_in_text(text)?;
         Some(())
+    }
+
+    fn regclass_array(&mut self, literal: &mut ast::Expr) -> Option<()> {
+        let literal = string_of(literal)?;
+        let names = text::from_text(literal, DataType::Text.array().ok()?).ok()?;
+        let renamer = RefCell::new(self);
+        let renamed = array::map(&names, DataType::Text, |old| {
+            let new =
+                text::to_text(old).and_then(|old| renamer.borrow_mut().relation_in_text(&old));
+            Ok(new.map_or_else(|| old.clone(), |new| Value::Text(new.into())))
+        });
+        *literal = text::to_text(&renamed.ok()?)?;
+        Some(())
+    }
+
+    fn relation_in_text(&mut self, text: &str) -> Option<String> {
+        let (schema, name) = name_in_text(text).ok()?;
+        Some(self.relation(schema.as_deref(), &name)?.to_string())
     }
 
     fn call(&mut self, call: &mut ast::Function) {
@@ -359,6 +383,8 @@ impl VisitorMut for Renamer<'_> {
                     let lower_case = ObjectName::from(vec![Ident::new("regclass")]);
                     *data_type = ast::DataType::Custom(lower_case, Vec::new());
                     self.regclass(expr);
+                } else if is_regclass_array(data_type) {
+                    self.regclass_array(expr);
                 } else {
                     self.data_type(data_type);
                 }

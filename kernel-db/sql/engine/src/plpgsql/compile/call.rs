@@ -4,11 +4,12 @@ use sqlparser::ast::{Expr, Statement, Value};
 
 use super::Compiler;
 use crate::bind::output_arguments;
-use crate::plpgsql::code::Code;
-use kernel_base::error::Result;
+use crate::plpgsql::code::{Code, IntoCode};
+use crate::plpgsql::scope::Variable;
+use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::ident;
 use kernel_sql_syntax::parser::{self, Syntax};
-use kernel_sql_syntax::plpgsql::ast::{Fragment, Into, Name};
+use kernel_sql_syntax::plpgsql::ast::{Fragment, Name};
 
 fn variable(argument: &Expr) -> Option<Name> {
     match argument {
@@ -24,7 +25,8 @@ fn variable(argument: &Expr) -> Option<Name> {
 
 impl Compiler<'_> {
     pub(super) fn call(&mut self, text: &Fragment) -> Result<Code> {
-        if !self.prepare(text)?.returns_rows() {
+        let statement = self.prepare(text)?;
+        if !statement.returns_rows() {
             return self.sql(text, None);
         }
         let mut targets = Vec::new();
@@ -36,12 +38,25 @@ impl Compiler<'_> {
                 targets.extend(arguments.map(|argument| variable(argument?)));
             }
         }
-        let Some(targets) = targets.into_iter().collect() else {
+        let Some(names) = targets.into_iter().collect::<Option<Vec<_>>>() else {
             self.deferred = true;
             let message = "the argument of an output parameter of a procedure is not writable";
             return Err(self.syntax_error(text.at, message));
         };
-        let strict = false;
-        self.sql(text, Some(&Into { strict, targets }))
+        // Unlike INTO, each output is the whole value of its variable, also of a composite one.
+        let whole = |name: &Name| match self.target(name)? {
+            Variable::Record(_) => {
+                Err(Error::unsupported("a record variable as an output of CALL")
+                    .hint("declare the variable with the name of its type"))
+            }
+            variable => Ok(variable),
+        };
+        let targets = names.iter().map(whole).collect::<Result<Vec<_>>>()?;
+        let into = Some(IntoCode {
+            strict: false,
+            single: true,
+            places: self.scopes.places(&targets, &statement.columns)?,
+        });
+        Ok(Code::Sql { statement, into })
     }
 }

@@ -171,7 +171,7 @@ pub(in crate::ddl) fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
 /// `[mode] [name] type`. None for an OUT argument, which is not part of a signature.
 fn argument(p: &mut Parser<'_>) -> Parsed<Option<DataType>> {
     let is_output = eat(p, "out");
-    let _ = eat(p, "in") || eat(p, "inout");
+    let _ = eat(p, "in") || eat(p, "inout") || eat(p, "variadic");
     let unnamed = p.maybe_parse(|p| {
         let data_type = p.parse_data_type()?;
         match p.peek_token_ref().token {
