@@ -41,12 +41,13 @@ const ADDRESS_NAMES: [&str; 4] = [
     "PMIX_SERVER_URI4",
     "PMIX_SERVER_URI41",
 ];
+/// After this time, a rank would give up on its server.
+const HANDSHAKE_WAIT_S: &str = "86400";
 const SETTINGS: [(&str, &str); 5] = [
     // The other stores are files on the server's machine.
     ("PMIX_GDS_MODULE", "hash"),
     ("PMIX_SECURITY_MODE", "native"),
-    // In seconds. After this, a rank would give up on its server.
-    ("PMIX_MCA_ptl_base_handshake_wait_time", "86400"),
+    ("PMIX_MCA_ptl_base_handshake_wait_time", HANDSHAKE_WAIT_S),
     // These components make Open MPI 4 run alone, unless they recognise its launcher.
     ("OMPI_MCA_schizo", "^orte,slurm"),
     // MPICH 5 refuses to choose if it finds the variables of both protocols.

@@ -39,11 +39,8 @@ async fn whole_gangs_start_and_report_to_their_array(pool: Pool) {
         .submit(json!({"after_tasks": [{"job_id": 1, "task_index": 1}]}))
         .await;
 
-    worker.exit((2, 0, 1), 0).await;
-    assert_eq!(
-        worker.obey().await,
-        [(5, 0, 1), (5, 1, 1), (follower, 0, 1)]
-    );
+    assert_eq!(worker.exit((2, 0, 1), 0).await, [(5, 0, 1), (5, 1, 1)]);
+    assert_eq!(worker.obey().await, [(follower, 0, 1)]);
     worker.exit((3, 1, 1), 7).await;
     worker.obey().await;
     assert_eq!(
