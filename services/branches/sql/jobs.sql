@@ -50,8 +50,13 @@ BEGIN
             AND a.started_at <= b.created_at + interval '500 milliseconds'
             AND NOT (a.cause = 'exit' AND a.exit_code = 0);
         CONTINUE WHEN NOT FOUND;
-        PERFORM dbos_drop_branch(b.name);
-        RETURN true;
+        BEGIN
+            PERFORM dbos_drop_branch(b.name);
+            RETURN true;
+        EXCEPTION WHEN undefined_object THEN
+            -- Another caller has dropped it first.
+            NULL;
+        END;
     END LOOP;
     RETURN false;
 END
