@@ -269,10 +269,13 @@ long-transact: setup-transact long-build
 long-mount: long-build
 	$(LONG) --test mount -- --ignored long_
 
+# These tests need the machine for themselves.
+ALONE = long_three_nodes_of_4_gib long_a_flood_of_submissions
 long-services: override TEST_PROFILE = release
 long-services: long-build
 	$(LONG) --test commands --test scheduler --test dbfs --test ipc -- --ignored long_ \
-	  --skip live_upgrade::long_ --skip boot:: --skip slurm_commands:: --skip languages::
+	  --skip live_upgrade::long_ --skip boot:: --skip slurm_commands:: --skip languages:: $(ALONE:%=--skip %)
+	$(LONG) --test commands -- --ignored --test-threads 1 $(ALONE)
 	$(HISTORY_TEST) -- --ignored long_
 	$(PYTHON_TEST) -m long
 
