@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 
 use crate::event_loop::loops::Loops;
@@ -97,12 +97,12 @@ async fn node(
 ) -> Result<Stopped> {
     let own = config.own()?.clone();
     // Ports first: a second start of the same node says so before it touches anything.
-    let mut clients = pg::Listener::from(bind(own.sql, "sql").await?);
+    let mut clients = pg::Listener::from(bind(own.sql, "sql")?);
     if !config.is_secure() {
         clients = clients.with_unix_socket(&config.socket_directory)?;
     }
-    let peers = bind(own.peer, "peer").await?;
-    let metrics = bind_metrics(config.metrics_port).await?;
+    let peers = bind(own.peer, "peer")?;
+    let metrics = bind_metrics(config.metrics_port)?;
     let dir = DataDir::open(&config)?;
     space::prepare_start(&mut config);
     let time = Timekeeper::start(&config);
@@ -258,8 +258,23 @@ fn add_memory_uses(config: &NodeConfig, loops: &Loops, limits: &pg::Limits) {
     }
 }
 
-async fn bind(address: std::net::SocketAddr, what: &str) -> Result<TcpListener> {
-    TcpListener::bind(address).await.map_err(|e| {
+/// `TcpListener::bind` lets only 128 connections wait. Linux drops the packets of further ones, and
+/// their clients try again after a second or more.
+fn listen(address: std::net::SocketAddr) -> std::io::Result<TcpListener> {
+    /// Linux lowers it to `net.core.somaxconn`.
+    const BACKLOG: u32 = 65_535;
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+fn bind(address: std::net::SocketAddr, what: &str) -> Result<TcpListener> {
+    listen(address).map_err(|e| {
         let code = match e.kind() {
             std::io::ErrorKind::AddrInUse => sqlstate::OBJECT_IN_USE,
             _ => sqlstate::SYSTEM_ERROR,
@@ -270,10 +285,10 @@ async fn bind(address: std::net::SocketAddr, what: &str) -> Result<TcpListener> 
 }
 
 /// None if the configuration has no such port.
-async fn bind_metrics(port: u16) -> Result<Option<TcpListener>> {
+fn bind_metrics(port: u16) -> Result<Option<TcpListener>> {
     match port {
         0 => Ok(None),
-        port => Ok(Some(bind(([127, 0, 0, 1], port).into(), "metrics").await?)),
+        port => Ok(Some(bind(([127, 0, 0, 1], port).into(), "metrics")?)),
     }
 }
 

@@ -2,6 +2,7 @@
 //! leaderships and its memory budget, and serves normally afterwards.
 
 use std::io::Write;
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -141,6 +142,20 @@ async fn withstand(loads: &[(Load, usize)], queue_max: u32, recovery: Duration) 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_long_backlog_is_refused_and_ends() {
     withstand(&[(calls_on_one_row, 40)], 500, testkit::PATIENCE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_burst_of_connections_waits_for_a_busy_node() {
+    let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
+    let burst = allowed.trim().parse::<usize>().unwrap().min(500);
+    let cluster = Cluster::start(1, 2, 1, Durability::Memory);
+    cluster.ready(&cluster.connect(1).await).await;
+    let address = cluster.address(1);
+    cluster.signal(1, "STOP");
+    let connect = |_: &usize| TcpStream::connect_timeout(&address, testkit::PATIENCE).is_ok();
+    let connected = (0..burst).take_while(connect).count();
+    cluster.signal(1, "CONT");
+    assert_eq!(connected, burst);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
