@@ -251,8 +251,10 @@ long-simulator: rocksdb
 long-torture: long-build torture
 	$(LONG) --test torture -- --ignored long_
 
+# The test of overload bounds a time, so it runs alone.
 long-kernel: long-build
-	$(LONG) --test node_cluster --test differential -- --ignored long_
+	$(LONG) --test node_cluster --test differential -- --ignored long_ --skip long_overload
+	$(LONG) --test node_cluster -- --ignored long_overload
 
 long-clients: long-build
 	$(LONG) --test clients -- --ignored long_ --skip long_transact_python_suite --skip languages:: --skip applications::
