@@ -7,6 +7,7 @@ on every address. After a failure, it leaves its directory with all logs.
 import argparse
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -53,6 +54,8 @@ def main() -> int:
     if not options.in_namespace:
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv, IN_NAMESPACE])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    # A script's background job ignores SIGINT, and the launchers would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
     # Ray puts Unix sockets below this, and their paths have at most 107 bytes.
     directory = Path(tempfile.mkdtemp(prefix="t", dir="/tmp"))
