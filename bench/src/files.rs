@@ -647,7 +647,7 @@ pub struct Layout {
     /// Blocks that one sequential read or write covers. It divides `blocks`; other shapes need 1.
     pub request: u64,
     /// The files outlive the run, and later runs with the same layout reuse them. The caller
-    /// removes the cluster, or the folder [`super::RETAINED`]. Not for `create` and `delete`.
+    /// removes the cluster, or the folder [`RETAINED`]. Not for `create` and `delete`.
     pub retained: bool,
 }
 

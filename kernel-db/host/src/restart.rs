@@ -1,7 +1,7 @@
 //! A restart on request: what the event loops share of it, and the check before a start.
 //!
 //! The node only stops. Starting again is the task of the program that called
-//! [`crate::run_restartable`].
+//! `kernel_node::run_restartable`.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 

@@ -135,7 +135,7 @@ impl Reading {
 }
 
 impl Usage {
-    /// An element of the samples that [`record`](super::record) takes.
+    /// An element of the samples that `dbos_usage.record` takes.
     pub fn sample(&self, kind: &str, id: i64, name: &str) -> Value {
         json!({
             "kind": kind, "id": id, "name": name, "seconds": self.seconds, "cpu_s": self.cpu_s,
