@@ -2,7 +2,7 @@
 //! the monitor's records.
 //!
 //! Nothing here knows an event loop or a gateway; those are in `kernel-node`. Each module imports
-//! only modules above it in this table, and a test in `services/tidy` checks that.
+//! only modules above it in this table, and a test in `services/testing/tidy` checks that.
 //!
 //! | Module | Holds |
 //! |---|---|

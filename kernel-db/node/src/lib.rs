@@ -46,7 +46,7 @@
 //!
 //! # The folders
 //!
-//! Each module imports only modules above it in this table, and a test in `services/tidy` checks
+//! Each module imports only modules above it in this table, and a test in `services/testing/tidy` checks
 //! that. A job for another event loop names the part that it needs by its type (`Loops::ask`).
 //!
 //! | Module | Holds |

@@ -33,7 +33,7 @@ struct Service {
 static SERVICES: [Service; 3] = [
     Service {
         name: "scheduler",
-        folders: &["scheduler", "services/worker", "services/cli/jobs"],
+        folders: &["scheduler", "services/ops/worker", "services/cli/jobs"],
         of_paper: &[
             "0001_tables",
             "fifo",

@@ -160,7 +160,7 @@ fn the_services_set_the_options() {
     let scripts = [
         include_str!("../../../../services/provenance/sql/governance/0001_tables.sql"),
         include_str!("../../../../services/provenance/sql/governance/declare.sql"),
-        include_str!("../../../../services/cluster/src/machines/sql/install.sql"),
+        include_str!("../../../../services/ops/cluster/src/machines/sql/install.sql"),
     ];
     let mut db = Database::new();
     for script in scripts {

@@ -1,7 +1,7 @@
 //! Generates the manual's references of commands and settings, and tests that they are up to date.
 //!
 //! The commands come from their clap definitions, and the settings from `dbos config --default`.
-//! `variables.md` lists the environment variables; `services/tidy` checks it against the code.
+//! `variables.md` lists the environment variables; `services/testing/tidy` checks it against the code.
 
 mod advice;
 

@@ -8,7 +8,7 @@ const DEFAULTS: Service = Service {
     // A dump has the migration's record but no table's level. Without this table, it runs again.
     tables: &["provenance.default_capture"],
     migrations: &[(
-        "services/cluster/src/install/0001_capture.sql",
+        "services/ops/cluster/src/install/0001_capture.sql",
         concat!(
             include_str!("lock_captured.sql"),
             include_str!("0001_capture.sql")

@@ -6,7 +6,7 @@ const SAMPLES: Service = Service {
     name: "usage",
     tables: &["dbos_usage.sample"],
     migrations: &[(
-        "services/cluster/src/install/0001_usage.sql",
+        "services/ops/cluster/src/install/0001_usage.sql",
         include_str!("0001_usage.sql"),
     )],
     procedures: &[],

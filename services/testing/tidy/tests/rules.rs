@@ -10,7 +10,7 @@ const FUNCTION_LINES_MAX: usize = 120;
 
 /// Lines of `allow.txt`: `path[:function]  reason`.
 fn allowed() -> BTreeMap<String, String> {
-    let text = std::fs::read_to_string(root().join("services/tidy/allow.txt")).expect("allow.txt");
+    let text = std::fs::read_to_string(root().join("services/testing/tidy/allow.txt")).expect("allow.txt");
     let mut entries = BTreeMap::new();
     for line in text
         .lines()
@@ -62,7 +62,7 @@ fn files_and_functions_fit_in_the_head() {
     }
     assert!(
         found.is_empty(),
-        "split these, or give a reason in services/tidy/allow.txt:\n{}",
+        "split these, or give a reason in services/testing/tidy/allow.txt:\n{}",
         found.join("\n")
     );
 }
@@ -391,12 +391,17 @@ fn the_command_line_and_its_libraries_need_no_node() {
 #[test]
 fn libraries_neither_parse_arguments_nor_print() {
     let (graph, sources) = (dependency_graph(&metadata()), rust_sources());
-    for library in ["operation", "cluster", "backup", "worker", "boot"] {
+    for (library, folder) in [
+        ("operation", "services/operation/src/"),
+        ("cluster", "services/ops/cluster/src/"),
+        ("backup", "services/ops/backup/src/"),
+        ("worker", "services/ops/worker/src/"),
+        ("boot", "services/ops/boot/src/"),
+    ] {
         let reach = reachable(&graph, &format!("dbos-{library}"));
         assert!(reach.contains("dbos-client"), "{library} is no library");
         assert!(!reach.contains("clap"), "{library} depends on clap");
-        let folder = format!("services/{library}/src/");
-        for source in sources.iter().filter(|own| own.path.starts_with(&folder)) {
+        for source in sources.iter().filter(|own| own.path.starts_with(folder)) {
             let prints = ["print!(", "println!("]
                 .iter()
                 .any(|call| source.text.contains(call));

@@ -11,9 +11,9 @@ use serde_json::Value;
 /// The workspace's root folder.
 pub fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent()
-        .and_then(Path::parent)
-        .expect("services/tidy is two levels down")
+    here.ancestors()
+        .nth(3)
+        .expect("services/testing/tidy is three levels down")
         .to_path_buf()
 }
 

@@ -13,11 +13,11 @@ const CHECKS: Service = Service {
     ],
     migrations: &[
         (
-            "services/cluster/src/install/0001_problems.sql",
+            "services/ops/cluster/src/install/0001_problems.sql",
             include_str!("0001_problems.sql"),
         ),
         (
-            "services/cluster/src/install/0002_problems.sql",
+            "services/ops/cluster/src/install/0002_problems.sql",
             include_str!("0002_problems.sql"),
         ),
     ],
