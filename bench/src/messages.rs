@@ -197,8 +197,9 @@ impl Post for SqlPost {
         let Exchanged { sent, received } = match self.inboxes.get(&own) {
             Some(inbox) => inbox.lock().await.exchange(to, batch, RECEIVE_WAIT).await,
             None => {
-                let exchange =
-                    (self.messages).exchange(to, own, batch, RECEIVE_MAX, Duration::ZERO);
+                let exchange = self
+                    .messages
+                    .exchange(to, own, batch, RECEIVE_MAX, Duration::ZERO);
                 // In a box: this future is moved for each round.
                 Box::pin(exchange).await
             }

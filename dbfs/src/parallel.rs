@@ -39,7 +39,8 @@ impl Tree {
             let keys = by_partition.entry(self.client.partition(key));
             keys.or_default().push(key);
         }
-        let reads = (by_partition.into_values())
+        let reads = by_partition
+            .into_values()
             .map(|keys| async move { self.client.read(keys[0], sql, &[&keys, &file_id]).await });
         Ok(try_join_all(reads).await?.into_iter().flatten().collect())
     }

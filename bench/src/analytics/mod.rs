@@ -71,7 +71,9 @@ pub async fn run(
         let name = &system.target.name;
         let show = |line| progress(format!("{name}: {line}"));
         let load = workload.prepare(&mut system.session, options.reload, &show);
-        system.load = (load.await).with_context(|| format!("cannot load the tables on {name}"))?;
+        system.load = load
+            .await
+            .with_context(|| format!("cannot load the tables on {name}"))?;
     }
     for query in &workload.queries {
         time(&mut systems, workload, query, options, progress).await?;

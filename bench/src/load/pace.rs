@@ -62,7 +62,11 @@ pub(super) async fn busily(load: Load, start: Instant, shared: Rc<Shared>) {
         }
         if began >= start + load.warm_up {
             let late_us = began.elapsed().as_micros() as u64;
-            (shared.record.borrow_mut().start_delay).saturating_record(late_us);
+            shared
+                .record
+                .borrow_mut()
+                .start_delay
+                .saturating_record(late_us);
         }
         shared.due.add_permits(1);
     }

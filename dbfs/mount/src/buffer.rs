@@ -43,7 +43,9 @@ impl Buffer {
 
     /// The buffer's write, if it has one of at least `bytes_min` bytes and no other.
     pub fn only_write(&self, bytes_min: usize) -> Option<&Write> {
-        (self.writes.first()).filter(|_| self.writes.len() == 1 && self.bytes >= bytes_min)
+        self.writes
+            .first()
+            .filter(|_| self.writes.len() == 1 && self.bytes >= bytes_min)
     }
 
     /// The most that a write can add to the bytes that a quota counts, which are whole blocks.

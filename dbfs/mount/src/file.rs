@@ -156,7 +156,12 @@ impl State {
         flags: i32,
     ) -> Result<(u64, FopenFlags)> {
         // ESTALE makes Linux look the name up again.
-        if !was_open && (self.session.as_ref()).is_some_and(|session| !session.protects(inode)) {
+        if !was_open
+            && self
+                .session
+                .as_ref()
+                .is_some_and(|session| !session.protects(inode))
+        {
             return Err(Errno::ESTALE);
         }
         Ok(self.open(inode, held, flags))

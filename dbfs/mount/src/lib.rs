@@ -185,7 +185,9 @@ async fn join(
     let records_reads = volume.records_reads().await.map_err(io::Error::other)?;
     let (recalls, recalled) = hook();
     // Without the hook, a lease would be given back while it is in use.
-    let leases = (volume.range_leases()).filter(|_| volume.before_giving_back(recalls));
+    let leases = volume
+        .range_leases()
+        .filter(|_| volume.before_giving_back(recalls));
     let state = State::new(
         (volume, leases),
         session,

@@ -69,7 +69,8 @@ impl Listings {
     /// Forgets the pages that no handle uses, and that no open would keep.
     pub fn sweep(&mut self) {
         let now = Instant::now();
-        (self.cached).retain(|_, cached| cached.handles > 0 || now < cached.until);
+        self.cached
+            .retain(|_, cached| cached.handles > 0 || now < cached.until);
     }
 
     /// The lease of a directory's caching handles, if it has any.
@@ -111,7 +112,8 @@ impl State {
             cached.until = lease.until;
         }
         drop((listings, known));
-        (self.promises).limit_attributes(self.ino(number), lease.until);
+        self.promises
+            .limit_attributes(self.ino(number), lease.until);
         (handle, flags)
     }
 

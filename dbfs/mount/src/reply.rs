@@ -91,11 +91,14 @@ impl State {
             return Duration::ZERO;
         }
         let mut known = lock(&self.known);
-        let limit = (inode.is_directory()).then(|| self.listing_limit(&mut known, inode.number));
+        let limit = inode
+            .is_directory()
+            .then(|| self.listing_limit(&mut known, inode.number));
         match known.covered(inode.number) {
             Some((row, cover, mut lease)) if row == inode => {
                 lease.until = lease.until.min(limit.flatten().unwrap_or(lease.until));
-                (self.promises).attributes(self.ino(inode.number), self.ino(cover), lease)
+                self.promises
+                    .attributes(self.ino(inode.number), self.ino(cover), lease)
             }
             _ => Duration::ZERO,
         }

@@ -348,7 +348,7 @@ impl Filesystem for Shortcut {
         if flags.0 & libc::O_DSYNC == 0 && state.descriptor(handle.0).is_ok_and(is_buffered) {
             return reply.written(data.len() as u32);
         }
-        (self.rest).write(
+        self.rest.write(
             request,
             ino,
             handle,
@@ -412,7 +412,9 @@ impl Filesystem for Shortcut {
         reply: ReplyEmpty,
     ) {
         let Some(descriptor) = self.idle(handle) else {
-            return (self.rest).release(request, ino, handle, flags, owner, flush, reply);
+            return self
+                .rest
+                .release(request, ino, handle, flags, owner, flush, reply);
         };
         self.state.remove_descriptor(handle.0, &descriptor.file);
         reply.ok();

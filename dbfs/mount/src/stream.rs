@@ -139,7 +139,9 @@ impl State {
                 let later = std::mem::take(&mut *lock(&file.buffer));
                 state.dirty_bytes.fetch_sub(later.bytes, Ordering::SeqCst);
             }
-            (state.dirty_bytes).fetch_sub(sent.buffer.bytes, Ordering::SeqCst);
+            state
+                .dirty_bytes
+                .fetch_sub(sent.buffer.bytes, Ordering::SeqCst);
             let _ = report.send(stored == Ok(true));
             drop((room, run));
         });

@@ -151,9 +151,15 @@ impl Unserved {
                 .is_some_and(|all| all.contains(flag))
         };
         let can_map = has(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
-        (state.page_cache.maps_direct_files).store(can_map, Ordering::Relaxed);
+        state
+            .page_cache
+            .maps_direct_files
+            .store(can_map, Ordering::Relaxed);
         let can_expire = has(InitFlags::FUSE_HAS_EXPIRE_ONLY);
-        (state.promises.can_expire).store(can_expire, Ordering::Relaxed);
+        state
+            .promises
+            .can_expire
+            .store(can_expire, Ordering::Relaxed);
         let _ = state.page_cache.notifier.set(fuse.notifier());
         let _ = state.promises.notifier.set(fuse.notifier());
         let _ = late.state.set(Arc::clone(&state));

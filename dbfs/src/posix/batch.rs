@@ -37,7 +37,9 @@ impl Unstored {
             let (time, nanos) = split_time(time);
             time + Duration::from_nanos(nanos as u64)
         };
-        inode.mode = (changes.mode).map_or(inode.mode, |mode| inode.file_type() | mode & 0o7777);
+        inode.mode = changes
+            .mode
+            .map_or(inode.mode, |mode| inode.file_type() | mode & 0o7777);
         (inode.uid, inode.gid) = (changes.uid.or(inode.uid), changes.gid.or(inode.gid));
         inode.accessed = changes.accessed.map_or(inode.accessed, clamped);
         inode.modified = changes.modified.map_or(inode.modified, clamped);

@@ -275,7 +275,9 @@ impl Checker<'_> {
              WHERE d.home = u.home AND d.user_name = u.user_name AND d.file_id = $2 AND d.kind = $4) > 0)",
             table.name, table.partition_key
         );
-        let orphans: Vec<(i64, Stored)> = (self.stored.iter())
+        let orphans: Vec<(i64, Stored)> = self
+            .stored
+            .iter()
             .filter(|((kind, _), stored)| *kind == table.kind && !stored.has_inode)
             .map(|((_, number), stored)| (*number, *stored))
             .collect();

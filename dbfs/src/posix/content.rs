@@ -143,7 +143,7 @@ impl Volume {
             (offset + data.len() as i64 - 1) / block_size,
         );
         let rows = if file.kind == Kind::Parallel && last - first < PARALLEL_BLOCKS_MAX {
-            (self.tree)
+            self.tree
                 .parallel_blocks(file.number, first..=last, &self.as_of)
                 .await?
         } else {

@@ -129,7 +129,10 @@ impl Volume {
             &share.keys,
             &share.numbers,
         ];
-        let stored = (self.tree.client).call_with_array(permit, sql, params, &share.data);
+        let stored = self
+            .tree
+            .client
+            .call_with_array(permit, sql, params, &share.data);
         stored.await?.field(0, 0)
     }
 

@@ -175,7 +175,8 @@ impl Simulation {
                 drops_set_id: false,
             };
             let record =
-                (self.volume).record_extension(&writer.claim, offset as i64, &data, effects, None);
+                self.volume
+                    .record_extension(&writer.claim, offset as i64, &data, effects, None);
             if record.await.unwrap() {
                 self.model.resize(offset, 0);
                 self.model.extend(data);
@@ -190,10 +191,14 @@ impl Simulation {
             return;
         }
         let write = sending.swap_remove(self.rng.random_range(0..sending.len()));
-        let block = (write.unsent).swap_remove(self.rng.random_range(0..write.unsent.len()));
+        let block = write
+            .unsent
+            .swap_remove(self.rng.random_range(0..write.unsent.len()));
         let start = block * BLOCK - write.offset;
         let data = write.data.slice(start..write.data.len().min(start + BLOCK));
-        let put = (self.volume).put_blocks(&writer.claim, (block * BLOCK) as i64, &data);
+        let put = self
+            .volume
+            .put_blocks(&writer.claim, (block * BLOCK) as i64, &data);
         writer.has_stopped |= !put.await;
     }
 }
@@ -203,7 +208,10 @@ async fn search(client: &Client, round: &str) -> Result<usize, String> {
     let mut records = 0;
     for seed in 0..SEEDS {
         let simulation = Simulation::new(client, &format!("{round}{seed}"), seed).await;
-        records += (simulation.run().await).map_err(|fault| format!("seed {seed}: {fault}"))?;
+        records += simulation
+            .run()
+            .await
+            .map_err(|fault| format!("seed {seed}: {fault}"))?;
     }
     Ok(records)
 }

@@ -156,7 +156,9 @@ impl SessionValues {
 
     /// Adds the values to the context of a statement that may ask for them.
     pub fn describe(&self, context: &mut Context) {
-        (context.settings).retain(|name, _| !name.starts_with(LAST_SETTING));
+        context
+            .settings
+            .retain(|name, _| !name.starts_with(LAST_SETTING));
         context.put(LAST_SETTING, self.last.map(|oid| oid.to_string()));
         for (oid, value) in &self.by_oid {
             context.put(&format!("{LAST_SETTING}.{oid}"), Some(value.to_string()));

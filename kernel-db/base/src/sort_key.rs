@@ -36,7 +36,9 @@ pub fn words_of<const N: usize>(key: &[u8], start: usize) -> [u64; N] {
 fn last_word(key: &[u8], count: usize) -> u64 {
     let last = match key.last_chunk() {
         Some(last) => u64::from_be_bytes(*last),
-        None => (key.iter()).fold(0, |word, byte| word << 8 | u64::from(*byte)),
+        None => key
+            .iter()
+            .fold(0, |word, byte| word << 8 | u64::from(*byte)),
     };
     last.unbounded_shl(64 - 8 * count as u32)
 }

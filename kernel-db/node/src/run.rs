@@ -123,7 +123,9 @@ async fn node(
     let owners = loops.partition_owners();
     let servers = pg::Server::for_loops(clients, loops.count(), owners, &limits, &stop);
     let mut parts = planned.into_iter().zip(servers);
-    let (first, server) = (parts.next()).ok_or_else(|| Error::internal("no event loop"))?;
+    let (first, server) = parts
+        .next()
+        .ok_or_else(|| Error::internal("no event loop"))?;
     let mut threads = LoopThreads::default();
     parts.try_for_each(|(planned, server)| threads.spawn(planned, server))?;
     let first = first.open()?;
@@ -180,7 +182,9 @@ async fn until_stopped(
             () = restart.cancelled() => Stopped::Restart,
         }
     });
-    (waiting.await).map_err(|e| Error::internal(format!("cannot wait for a shutdown: {e}")))
+    waiting
+        .await
+        .map_err(|e| Error::internal(format!("cannot wait for a shutdown: {e}")))
 }
 
 /// On a secure node, requires logins of the clients and starts to watch the certificates.
@@ -254,7 +258,10 @@ fn add_memory_uses(config: &NodeConfig, loops: &Loops, limits: &pg::Limits) {
     ] {
         let budget = Arc::clone(budget);
         let bound_bytes = bound_bytes.min(config.memory_bytes_max);
-        (loops.node.memory_uses).add(name, bound_bytes, move || budget.used());
+        loops
+            .node
+            .memory_uses
+            .add(name, bound_bytes, move || budget.used());
     }
 }
 

@@ -210,7 +210,9 @@ impl LoopThreads {
         for index in 0..self.threads.len() {
             if (&mut self.threads[index].1).await.is_err() {
                 let (thread, _) = self.threads.remove(index);
-                return (thread.join()).unwrap_or_else(|panic| Err(panicked("core", &*panic)));
+                return thread
+                    .join()
+                    .unwrap_or_else(|panic| Err(panicked("core", &*panic)));
             }
         }
         self.start.cancel();

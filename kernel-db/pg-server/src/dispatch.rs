@@ -139,7 +139,9 @@ impl Seat {
             state.last_pid = pid;
             self.pid = Some(pid).filter(|pid| !state.keys.contains_key(pid));
         }
-        (state.keys).insert(self.pid?, (secret, self.event_loop.unwrap_or(0)));
+        state
+            .keys
+            .insert(self.pid?, (secret, self.event_loop.unwrap_or(0)));
         self.pid
     }
 }

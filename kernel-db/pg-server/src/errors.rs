@@ -11,7 +11,10 @@ pub(crate) fn from_wire(error: pg_wire::Error) -> Error {
 #[cold]
 pub(crate) fn to_wire(error: Error) -> pg_wire::Error {
     let converted = pg_wire::Error::new(error.sqlstate(), error.message());
-    (error.get_hint().into_iter()).fold(converted, pg_wire::Error::hint)
+    error
+        .get_hint()
+        .into_iter()
+        .fold(converted, pg_wire::Error::hint)
 }
 
 /// The client does not follow the protocol.

@@ -87,7 +87,10 @@ impl Listener {
         if directory.is_empty() {
             return Ok(self);
         }
-        let bound = (self.tcp.local_addr()).and_then(|address| Unix::bind(directory, address));
+        let bound = self
+            .tcp
+            .local_addr()
+            .and_then(|address| Unix::bind(directory, address));
         match bound {
             Ok(unix) => self.unix = Some(unix),
             Err(error) if directory.starts_with('@') && error.kind() == ErrorKind::AddrInUse => {

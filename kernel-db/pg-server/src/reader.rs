@@ -134,7 +134,9 @@ impl Reader {
         next_request: u64,
     ) -> Self {
         let (auditor, conn) = (Rc::clone(&backend), Rc::clone(&info));
-        (queue.on_denied).get_or_init(|| Box::new(move |error| auditor.denied(&conn, error)));
+        queue
+            .on_denied
+            .get_or_init(|| Box::new(move |error| auditor.denied(&conn, error)));
         Self {
             backend,
             info,

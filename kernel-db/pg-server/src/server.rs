@@ -293,7 +293,7 @@ async fn client(
         Opened::Cancel { pid, secret } => {
             // A client may take the closing of the socket as the sign that its request has arrived.
             if let Some(event_loop) = shared.dispatcher.loop_of(pid, &secret) {
-                (shared.dispatcher).send(
+                shared.dispatcher.send(
                     event_loop,
                     Transfer::Cancel(pid, socket.into_std().ok(), seat),
                 );
@@ -322,7 +322,9 @@ async fn client(
         return session(shared, socket, arrival).await;
     }
     match socket.into_std() {
-        Ok(socket) => (shared.dispatcher).send(event_loop, Transfer::Client(socket, arrival)),
+        Ok(socket) => shared
+            .dispatcher
+            .send(event_loop, Transfer::Client(socket, arrival)),
         Err(error) => tracing::warn!(%error, "cannot hand over a client connection"),
     }
 }
@@ -392,7 +394,10 @@ async fn start(
     if login.method.is_some() {
         shared.backend.logged_in(login, pid);
     }
-    let offer = (shared.offer.as_deref()).filter(|_| matches!(socket, Socket::Tcp(_)));
+    let offer = shared
+        .offer
+        .as_deref()
+        .filter(|_| matches!(socket, Socket::Tcp(_)));
     let owner = shared.owner_only.map(|_| socket_owner::own_uid());
     let greeting = greeting(&hello, BackendKeyData::new(pid, key), offer, owner)?;
     if socket.send(&greeting).await.is_err() {

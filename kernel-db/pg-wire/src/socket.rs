@@ -65,7 +65,9 @@ impl Socket {
 
     pub fn into_std(self) -> io::Result<StdSocket> {
         match self {
-            Self::Tls(stream) => (stream.detach()).map(|(tcp, stream)| StdSocket::Tls(tcp, stream)),
+            Self::Tls(stream) => stream
+                .detach()
+                .map(|(tcp, stream)| StdSocket::Tls(tcp, stream)),
             Self::Tcp(stream) => stream.into_std().map(StdSocket::Tcp),
             Self::Unix(stream) => stream.into_std().map(StdSocket::Unix),
             Self::SharedMemory(stream) => Ok(StdSocket::SharedMemory(stream.detach())),

@@ -118,5 +118,7 @@ pub fn receive_files(socket: BorrowedFd<'_>) -> io::Result<[File; 3]> {
         let file = |index| File::from_raw_fd(first.cast::<RawFd>().add(index).read_unaligned());
         Ok((0..bytes / size_of::<RawFd>()).map(file).collect())
     })?;
-    (files.try_into()).map_err(|_| io::Error::other("the server passed no shared memory"))
+    files
+        .try_into()
+        .map_err(|_| io::Error::other("the server passed no shared memory"))
 }

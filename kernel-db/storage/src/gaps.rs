@@ -75,7 +75,8 @@ impl Gaps {
 
     /// Forgets the gaps that meet `first..=last`.
     pub(crate) fn forget(&mut self, first: &[u8], last: &[u8]) {
-        (self.0).retain(|start, end| &end[..] <= first || &start[..] > last);
+        self.0
+            .retain(|start, end| &end[..] <= first || &start[..] > last);
     }
 
     /// Joins the gaps that a deleted row has kept apart.

@@ -326,7 +326,8 @@ impl Recent {
         reverse: bool,
         visit: impl FnMut(&Past) -> bool,
     ) -> Option<u64> {
-        (self.chunks).visit(&self.history, since, (range, reverse), visit)
+        self.chunks
+            .visit(&self.history, since, (range, reverse), visit)
     }
 
     /// Forgets versions that ended at `ts` or before, unless a pin sees them.

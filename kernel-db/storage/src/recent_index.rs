@@ -31,7 +31,10 @@ impl Chunks {
     pub(crate) fn invalidate(&mut self, first: u64, last: u64) {
         let chunks = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
         // Nearly always a version is added behind all chunks.
-        if (chunks.last_key_value()).is_some_and(|(_, chunk)| chunk.last_end >= first) {
+        if chunks
+            .last_key_value()
+            .is_some_and(|(_, chunk)| chunk.last_end >= first)
+        {
             chunks.retain(|after, chunk| chunk.last_end < first || *after >= last);
         }
     }
@@ -66,7 +69,7 @@ impl Chunks {
         };
         let versions = ending_after(after);
         let at = |place: &u32| &versions[*place as usize];
-        let before = |key: &[u8]| (chunk.by_key).partition_point(|place| at(place).key < key);
+        let before = |key: &[u8]| chunk.by_key.partition_point(|place| at(place).key < key);
         let mut within = chunk.by_key[before(range.0)..before(range.1)]
             .iter()
             .map(at);

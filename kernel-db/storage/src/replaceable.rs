@@ -482,7 +482,8 @@ impl StateStore for ReplaceableState {
         }
         let applied = self.held().state.apply_in_memory(entries);
         if applied.entries > 0 {
-            (self.shared).observe(self.group, &entries[..applied.entries], self);
+            self.shared
+                .observe(self.group, &entries[..applied.entries], self);
         }
         applied
     }

@@ -81,7 +81,8 @@ impl SortedRun {
 
     /// The number of rows below `key`.
     fn position(&self, key: &[u8]) -> usize {
-        (self.rows).partition_point(|offsets| self.row(offsets).key < key)
+        self.rows
+            .partition_point(|offsets| self.row(offsets).key < key)
     }
 
     /// The same rows as single changes.

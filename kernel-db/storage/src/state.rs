@@ -288,7 +288,9 @@ pub trait StateSnapshot: Send + Sync {
     ) -> Result<()>;
     /// `get` or `get_at`, as `reading` says.
     fn get_as(&self, key: &[u8], reading: Reading) -> Result<Option<Versioned>> {
-        (reading.ts).map_or_else(|| self.get(key), |ts| self.get_at(key, ts))
+        reading
+            .ts
+            .map_or_else(|| self.get(key), |ts| self.get_at(key, ts))
     }
     /// As `get_at`, with bounded work: it finds a row that is unchanged, or that was replaced soon
     /// after `ts`. None does not say that there was no row.

@@ -260,7 +260,10 @@ impl<F: FileSystem> Handle for SyncedHandle<F> {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut failed = (self.sync_failed.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut failed = self
+            .sync_failed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if *failed {
             return Err(io::Error::other("an earlier fdatasync of this file failed"));
         }
@@ -291,7 +294,9 @@ impl<F: FileSystem> SyncedFiles<F> {
     /// The bytes written to the file that appends go to.
     pub fn newest_bytes(&self) -> u64 {
         let newest = self.lock_newest();
-        (newest.as_ref()).map_or(0, |handle| handle.written.load(Ordering::Acquire))
+        newest
+            .as_ref()
+            .map_or(0, |handle| handle.written.load(Ordering::Acquire))
     }
 
     /// Syncs the file that appends go to, while they continue.

@@ -36,7 +36,10 @@ impl Both {
 
     fn run(&mut self, sql: &str) {
         let catalog = Arc::clone(&self.shared.catalog);
-        let mut get = || (self.templates).get((&catalog, catalog.scope()), sql, |_, _, plan| plan);
+        let mut get = || {
+            self.templates
+                .get((&catalog, catalog.scope()), sql, |_, _, plan| plan)
+        };
         // A text gets its template when it comes for the second time.
         let outcome = match get().or_else(get) {
             Some((plan, params)) => {

@@ -78,9 +78,10 @@ impl fmt::Display for Outcome {
 /// True if the statement orders its result.
 pub fn is_ordered(sql: &str) -> bool {
     match parse_many(sql).as_deref() {
-        Ok([(statement, _)]) => {
-            (statement.clone().into_query()).is_some_and(|q| q.order_by.is_some())
-        }
+        Ok([(statement, _)]) => statement
+            .clone()
+            .into_query()
+            .is_some_and(|q| q.order_by.is_some()),
         _ => false,
     }
 }

@@ -383,7 +383,10 @@ impl Client {
     /// For a caller that holds [`RangeLeases`]. The client gives a recalled
     /// lease back only after `hook` has ended for it. False if the client has no cache, or a hook already.
     pub fn before_giving_back(&self, hook: crate::RecallHook) -> bool {
-        (self.inner.cache.as_ref()).is_some_and(|cache| cache.hook.set(hook).is_ok())
+        self.inner
+            .cache
+            .as_ref()
+            .is_some_and(|cache| cache.hook.set(hook).is_ok())
     }
 
     /// What `look` finds in this client's memory of what [`Client::read_cached`] has read, all of it as of one moment: later

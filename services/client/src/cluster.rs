@@ -174,7 +174,10 @@ impl Cluster {
             && !control.lacks_marks
         {
             let notified = Arc::clone(&connection.wire.notified);
-            let listens = (control.pushes.as_ref()).is_some_and(|old| Arc::ptr_eq(old, &notified));
+            let listens = control
+                .pushes
+                .as_ref()
+                .is_some_and(|old| Arc::ptr_eq(old, &notified));
             match tokio::time::timeout(ASK_TIMEOUT, ask_marks(connection, listens)).await {
                 Ok(Ok(marks)) => {
                     control.marks = marks;

@@ -228,7 +228,8 @@ async fn existing(client: &Client, query: &str, names: &[&str]) -> Result<Vec<St
     if names.is_empty() {
         return Ok(found);
     }
-    let unqualified: Vec<&str> = (names.iter())
+    let unqualified: Vec<&str> = names
+        .iter()
         .map(|name| name.split_once('.').map_or(*name, |(_, last)| last))
         .collect();
     for row in client.read_all(query, &[&unqualified]).await? {

@@ -86,7 +86,9 @@ impl Target {
 
     /// Sets `dbos.mount` on all connections, so that provenance events name the mount.
     pub fn for_mount(mut self, id: i64) -> Self {
-        (self.seeds.iter_mut()).for_each(|seed| seed.act_for_mount(id));
+        self.seeds
+            .iter_mut()
+            .for_each(|seed| seed.act_for_mount(id));
         self
     }
 

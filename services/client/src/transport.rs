@@ -97,7 +97,9 @@ impl Transport {
         };
         let address =
             address.filter(|_| config.get_hostaddrs().is_empty() && !login.requires_tls());
-        let known = (address.as_ref()).and_then(|address| lock(&OFFERS).get(address).cloned());
+        let known = address
+            .as_ref()
+            .and_then(|address| lock(&OFFERS).get(address).cloned());
         if let Some(offer) = known
             && let Ok(connected) = offer.log_in(self, login).await
         {

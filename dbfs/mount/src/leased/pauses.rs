@@ -85,6 +85,7 @@ impl Pauses {
     pub fn sweep(&mut self) {
         let now = Instant::now();
         self.surprises.retain(|_, until| now < *until);
-        (self.directories).retain(|_, (until, length)| now < *until + *length + WORTHWHILE);
+        self.directories
+            .retain(|_, (until, length)| now < *until + *length + WORTHWHILE);
     }
 }

@@ -99,7 +99,9 @@ impl Changes {
     fn new(branch: Branch, lanes: &[Lane], table: Option<u32>) -> Self {
         let of_lane = |lane: &Lane| {
             let bounds = lane.bounds(Space::Rows, table);
-            (branch.slots()).map(move |slot| Pages::new(bounds.clone(), Some(slot)))
+            branch
+                .slots()
+                .map(move |slot| Pages::new(bounds.clone(), Some(slot)))
         };
         Self {
             branch,

@@ -207,7 +207,9 @@ impl Unstored {
         store: &mut dyn Store,
     ) -> Result<Option<Vec<TableReads>>> {
         let has_responded = |(key, _): &(Bytes, Bytes)| {
-            (self.readers.iter()).any(|reader| key.ends_with(&reader.to_be_bytes()))
+            self.readers
+                .iter()
+                .any(|reader| key.ends_with(&reader.to_be_bytes()))
         };
         if !Kind::Reader
             .rows_of(branch, store)?

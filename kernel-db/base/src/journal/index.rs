@@ -76,7 +76,11 @@ impl TermIndex {
             };
         }
         let is_removed = |span: &Span| span.last <= control.trimmed_position;
-        while (self.segments.front()).is_some_and(|own| own.spans.last().is_some_and(is_removed)) {
+        while self
+            .segments
+            .front()
+            .is_some_and(|own| own.spans.last().is_some_and(is_removed))
+        {
             self.segments.pop_front();
         }
         self.end

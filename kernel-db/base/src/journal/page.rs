@@ -119,7 +119,9 @@ impl PageBuilder {
         let shapes: usize = self.shapes.iter().map(|shape| 4 + shape.len()).sum();
         let mut out = Vec::with_capacity(4 + shapes + self.records.len());
         out.extend_from_slice(&(self.shapes.len() as u32).to_le_bytes());
-        (self.shapes.iter()).for_each(|shape| put_bytes(&mut out, shape));
+        self.shapes
+            .iter()
+            .for_each(|shape| put_bytes(&mut out, shape));
         out.extend_from_slice(&self.records);
         out.into()
     }

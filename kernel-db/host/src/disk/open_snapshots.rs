@@ -24,12 +24,18 @@ impl OpenSnapshots {
 
     /// For a reader that does not report its end.
     pub fn assume_open(&self, until: Instant) {
-        let mut assumed = (self.assumed_until.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut assumed = self
+            .assumed_until
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         *assumed = Some(until).max(*assumed);
     }
 
     pub fn has_any(&self, now: Instant) -> bool {
-        let assumed = (self.assumed_until.lock()).unwrap_or_else(PoisonError::into_inner);
+        let assumed = self
+            .assumed_until
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         Arc::strong_count(&self.token) > 1 || Some(now) < *assumed
     }
 }

@@ -132,7 +132,11 @@ impl EventLog {
         if sequence >= self.sequence {
             return Vec::new();
         }
-        let new = (self.classes.iter().flatten()).filter(|(_, own)| **own > sequence);
+        let new = self
+            .classes
+            .iter()
+            .flatten()
+            .filter(|(_, own)| **own > sequence);
         new.map(|(event, _)| event.to_json()).collect()
     }
 

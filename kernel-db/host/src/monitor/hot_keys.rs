@@ -103,7 +103,8 @@ impl HotKeys {
             _ => Vec::new(),
         };
         reused.clear();
-        (self.window).push_back(std::mem::replace(&mut self.current, reused));
+        self.window
+            .push_back(std::mem::replace(&mut self.current, reused));
         self.gap = self.seen / SAMPLES_PER_S;
         self.to_skip = self.to_skip.min(2 * self.gap);
         (self.seen, self.taken) = (0, 0);

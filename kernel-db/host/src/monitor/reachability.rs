@@ -34,7 +34,8 @@ impl Reachability {
         let (now, nodes) = (Instant::now(), peers.nodes());
         let previous = self.checked_at.replace(now);
         let has_stalled = previous.is_some_and(|at| now - at > STALL);
-        (self.links).retain(|node, _| !has_stalled && nodes.contains(node));
+        self.links
+            .retain(|node, _| !has_stalled && nodes.contains(node));
         for &node in &nodes {
             let is_up = peers.connected(node);
             let Some(link) = self.links.get_mut(&node) else {

@@ -86,7 +86,11 @@ struct Saver {
 
 impl Saver {
     fn is_due(&self) -> bool {
-        let is_behind = || (self.file.try_lock()).is_ok_and(|file| file.is_behind(&self.history));
+        let is_behind = || {
+            self.file
+                .try_lock()
+                .is_ok_and(|file| file.is_behind(&self.history))
+        };
         !self.is_saving.get() && is_behind()
     }
 

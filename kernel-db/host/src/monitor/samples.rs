@@ -49,7 +49,10 @@ impl SampleLog {
 
     /// The samples that this node has learned of after `sequence`.
     pub fn after(&self, sequence: u64) -> impl Iterator<Item = &Sample> {
-        let new = (self.samples.values()).filter(move |(own, _)| *own > sequence);
+        let new = self
+            .samples
+            .values()
+            .filter(move |(own, _)| *own > sequence);
         new.map(|(_, sample)| &**sample)
     }
 
@@ -83,7 +86,9 @@ pub(super) fn row(sample: &Sample) -> Vec<Value> {
         Value::Int8(sample.errors as i64),
         sample.p50_ms.map_or(Value::Null, Value::Float8),
         sample.p99_ms.map_or(Value::Null, Value::Float8),
-        (sample.memory_bytes).map_or(Value::Null, |bytes| Value::Int8(bytes as i64)),
+        sample
+            .memory_bytes
+            .map_or(Value::Null, |bytes| Value::Int8(bytes as i64)),
     ]
 }
 

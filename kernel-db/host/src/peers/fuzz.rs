@@ -57,7 +57,9 @@ fn decodes(bytes: &[u8]) -> bool {
     let frame = reader.next().now_or_never().unwrap();
     assert!(reader.into_buffered().capacity() <= FRAME_BYTES_MAX + (1 << 20));
     match frame {
-        Ok(Some(frame::Body::Raft(batch))) => (batch.messages.iter())
+        Ok(Some(frame::Body::Raft(batch))) => batch
+            .messages
+            .iter()
             .all(|own| Message::parse_from_carllerche_bytes(&own.message).is_ok()),
         Ok(Some(frame::Body::Answer(Answer {
             body: Some(answer::Body::Failure(failure)),

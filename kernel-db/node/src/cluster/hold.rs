@@ -38,7 +38,8 @@ impl SnapshotHold {
 
     /// Names the snapshot that is in use from now on. Any thread may call it.
     pub fn set(&self, stamp: Option<u64>) {
-        (self.0).send_if_modified(|own| std::mem::replace(own, stamp) != stamp);
+        self.0
+            .send_if_modified(|own| std::mem::replace(own, stamp) != stamp);
     }
 }
 

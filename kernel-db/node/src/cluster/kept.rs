@@ -113,7 +113,7 @@ impl KeptList {
             return Err(Error::limit_exceeded(message));
         }
         let is_whole = hold.is_whole;
-        (self.moments).retain(|kept| !kept.is_hold() || kept.id != id);
+        self.moments.retain(|kept| !kept.is_hold() || kept.id != id);
         self.moments.push(hold);
         Ok(is_whole)
     }
@@ -343,13 +343,17 @@ impl Snapshots {
             return Ok(Arc::clone(catalog));
         }
         let catalog = self.catalog_at(key.0, deadline).await?;
-        (self.caches.catalogues.borrow_mut()).put(key, Arc::clone(&catalog));
+        self.caches
+            .catalogues
+            .borrow_mut()
+            .put(key, Arc::clone(&catalog));
         Ok(catalog)
     }
 
     /// The number of partitions under the catalogue of an earlier time.
     pub fn partitions_in(&self, then: &Catalog) -> u32 {
-        (then.layout()).map_or(self.cluster.config.partitions, |own| own.partitions)
+        then.layout()
+            .map_or(self.cluster.config.partitions, |own| own.partitions)
     }
 
     /// Splits garbage, which was listed before this call, into what some whole moment sees and the rest.
@@ -360,7 +364,10 @@ impl Snapshots {
     ) -> Result<(Vec<Garbage>, Vec<Garbage>)> {
         let list = self.kept(deadline).await?;
         list.require_stamps()?;
-        (self.caches.storage.borrow_mut()).retain(|ts, _| list.at(*ts).is_some());
+        self.caches
+            .storage
+            .borrow_mut()
+            .retain(|ts, _| list.at(*ts).is_some());
         let whole = list.moments.iter().filter(|kept| kept.is_whole);
         let mut seen = Vec::new();
         for ts in whole.filter_map(|kept| kept.stamp) {
@@ -369,7 +376,10 @@ impl Snapshots {
                 Some(storage) => storage,
                 None => Rc::new(self.catalog_at(ts, deadline).await?.storage()),
             };
-            (self.caches.storage.borrow_mut()).insert(ts, Rc::clone(&storage));
+            self.caches
+                .storage
+                .borrow_mut()
+                .insert(ts, Rc::clone(&storage));
             seen.push(storage);
         }
         let is_seen = |own: &Garbage| seen.iter().any(|ids| ids.contains(&(own.table, own.index)));

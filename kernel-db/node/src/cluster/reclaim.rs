@@ -139,7 +139,9 @@ async fn refresh_floors(cluster: &Cluster, pause: Duration) {
     let mut previous = BTreeMap::new();
     loop {
         sleep(pause).await;
-        let flushed: BTreeMap<u32, u64> = (event_loop.groups().keys())
+        let flushed: BTreeMap<u32, u64> = event_loop
+            .groups()
+            .keys()
             .filter_map(|group| event_loop.status(*group))
             .filter(|status| status.role == Role::Follower && status.durable == status.last_index)
             .filter(|status| status.log_bytes >= IDLE_LOG_BYTES_MAX)

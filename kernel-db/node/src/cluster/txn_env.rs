@@ -108,7 +108,12 @@ impl Env for NodeEnv {
 
     fn assume_open_snapshot(&self) {
         let until = std::time::Instant::now() + self.cluster.config.history_kept();
-        (self.cluster.event_loop.loops().node.open_snapshots).assume_open(until);
+        self.cluster
+            .event_loop
+            .loops()
+            .node
+            .open_snapshots
+            .assume_open(until);
     }
 
     fn leader_time(&self) -> partition::Now {
@@ -255,7 +260,8 @@ impl Cluster {
         };
         match response {
             answer::Body::Page(page) if page.keys.len() == page.values.len() => {
-                (self.version_heard).set(self.version_heard.get().max(page.schema_version));
+                self.version_heard
+                    .set(self.version_heard.get().max(page.schema_version));
                 Ok(Page {
                     rows: page.keys.into_iter().zip(page.values).collect(),
                     more: page.more,

@@ -108,7 +108,9 @@ impl EventLoop {
             .unwrap_or_else(|panic| Err(panicked("core", &*panic)))
             .unwrap_or_else(|error| fatal(&error));
         if let Some(report) = step.report {
-            (self.inbox.borrow_mut()).push((number, Input::Applied(report)));
+            self.inbox
+                .borrow_mut()
+                .push((number, Input::Applied(report)));
         }
         self.give_to_thread(group, step.for_thread);
     }

@@ -155,7 +155,10 @@ impl Loops {
     pub fn send(&self, group: u32, input: Input) {
         let owner = self.owner(group);
         let mailbox = &self.mailboxes[owner];
-        let mut inputs = (mailbox.inputs.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut inputs = mailbox
+            .inputs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         inputs.push((group, input));
         let is_first = !mailbox.has_inputs.swap(true, Ordering::AcqRel);
         drop(inputs);
@@ -172,7 +175,10 @@ impl Loops {
         if !mailbox.has_inputs.load(Ordering::Acquire) {
             return false;
         }
-        let mut inputs = (mailbox.inputs.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut inputs = mailbox
+            .inputs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         mailbox.has_inputs.store(false, Ordering::Release);
         inbox.append(&mut inputs);
         true

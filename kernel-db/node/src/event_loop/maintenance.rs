@@ -117,7 +117,9 @@ impl Maintenance {
             has_skipped = is_heartbeat
                 && self.config.heartbeat_ticks > 1
                 && written == log_writes
-                && (groups.values()).all(|group| group.replica.borrow().may_skip_tick());
+                && groups
+                    .values()
+                    .all(|group| group.replica.borrow().may_skip_tick());
             drop(groups);
             if has_skipped {
                 metronome.skip()?;

@@ -56,12 +56,19 @@ impl EventLoop {
         if group.replica.borrow().batch_may_wait() {
             add(&postponed.batches, number, group);
         } else {
-            (postponed.batches.borrow_mut()).retain(|(other, _)| *other != number);
+            postponed
+                .batches
+                .borrow_mut()
+                .retain(|(other, _)| *other != number);
             if group.replica.borrow().needs_flush() {
                 self.step(number, group, now, Input::Flush, out);
             }
         }
-        let has_writes = (postponed.writes.borrow().iter()).any(|(other, _)| *other == number);
+        let has_writes = postponed
+            .writes
+            .borrow()
+            .iter()
+            .any(|(other, _)| *other == number);
         if has_writes && !group.replica.borrow().log_may_wait() {
             postponed.is_awaited.set(true);
         }

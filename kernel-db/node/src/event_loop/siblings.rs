@@ -168,7 +168,10 @@ impl EventLoop {
 
     /// Moves the inputs from other loops into the inbox.
     pub fn collect_inputs(&self) {
-        if (self.loops()).take_inputs(self.index(), &mut self.inbox.borrow_mut()) {
+        if self
+            .loops()
+            .take_inputs(self.index(), &mut self.inbox.borrow_mut())
+        {
             self.wake.notify_one();
         }
     }

@@ -140,7 +140,10 @@ impl EventLoop {
                 return;
             }
             let since = self.instant_of(now);
-            let next = (self.backlog.borrow_mut()).pop(|role| loop_share::is_paused(role, since));
+            let next = self
+                .backlog
+                .borrow_mut()
+                .pop(|role| loop_share::is_paused(role, since));
             let Some(Next {
                 group,
                 request,

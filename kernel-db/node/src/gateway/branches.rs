@@ -93,7 +93,9 @@ impl BranchGateways {
                 was_used: Cell::new(true),
             });
             let readers = &self.trunk.schema.branches.readers;
-            (readers.borrow_mut()).insert(open.reader, (branch, ReadLog::open(branch)));
+            readers
+                .borrow_mut()
+                .insert(open.reader, (branch, ReadLog::open(branch)));
             spawn_local(Rc::clone(self).watch(Rc::clone(&open)));
             open
         }))
@@ -104,10 +106,12 @@ impl BranchGateways {
         let key = Kind::Reader.key_of(branch, &open.reader.to_be_bytes());
         let load = async || {
             let registered =
-                (trunk.branches).transact((Reach::Registry, deadline()), move |store, _| {
-                    branch.hold(0, store)?;
-                    store.put(&key, Bytes::new(), HOME)
-                });
+                trunk
+                    .branches
+                    .transact((Reach::Registry, deadline()), move |store, _| {
+                        branch.hold(0, store)?;
+                        store.put(&key, Bytes::new(), HOME)
+                    });
             let (registered, schema) =
                 tokio::join!(registered, trunk.for_branch(&open.record, deadline()));
             registered
@@ -191,11 +195,15 @@ impl BranchGateways {
         let mut tables = ReadLog::open(branch).tables();
         if !self.trunk.schema.branches.may_write_marks() {
             tables.retain(|reads| LockKind::of(reads).is_none());
-            (tables.iter_mut()).for_each(|reads| reads.is_reported = false);
+            tables
+                .iter_mut()
+                .for_each(|reads| reads.is_reported = false);
         }
-        (tables.iter_mut()).for_each(|reads| hide_personal_keys(&catalog, reads));
+        tables
+            .iter_mut()
+            .for_each(|reads| hide_personal_keys(&catalog, reads));
         let key = Kind::Reader.key_of(branch, &open.reader.to_be_bytes());
-        let stored = (self.trunk.schema.branches).transact(
+        let stored = self.trunk.schema.branches.transact(
             (Reach::Registry, deadline()),
             move |store, mut budget| {
                 branch.hold(0, store)?;

@@ -196,7 +196,10 @@ impl Connections {
         let Some(node) = others.find(|node| pids_of(*node).contains(&pid)) else {
             return Ok(false);
         };
-        let response = (self.cluster.peers).call(node, call::Body::Signal(request), OnLoss::Retry);
+        let response = self
+            .cluster
+            .peers
+            .call(node, call::Body::Signal(request), OnLoss::Retry);
         match tokio::time::timeout(SIGNAL_TIMEOUT, response).await {
             Ok(Ok(Ok(answer::Body::Reply(found)))) => Ok(found[..] == [1]),
             _ => {

@@ -31,7 +31,9 @@ impl Gateway {
             return current;
         }
         let (text, oids) = plan.typed_source();
-        (self.plans.borrow_mut()).get(catalog, plan.scope(), text, &oids)
+        self.plans
+            .borrow_mut()
+            .get(catalog, plan.scope(), text, &oids)
     }
 }
 

@@ -27,7 +27,9 @@ use kernel_sql::settings::Moment;
 impl CachedPlan {
     /// Some if the statement may try a short read in this environment.
     pub(super) fn overlay_record(&self, env: &TxnEnv) -> Option<&OverlayRecord> {
-        (self.prepared.overlay_record()).filter(|_| self.reads_trunk_tables(env))
+        self.prepared
+            .overlay_record()
+            .filter(|_| self.reads_trunk_tables(env))
     }
 
     fn reads_trunk_tables(&self, env: &TxnEnv) -> bool {
@@ -103,8 +105,10 @@ impl Gateway {
         let ([plan], [(_, params)]) = (&txn.plans[..], &txn.work.statements[..]) else {
             return None;
         };
-        let record =
-            (plan.prepared.past_lookup_record()).filter(|_| plan.reads_trunk_tables(env))?;
+        let record = plan
+            .prepared
+            .past_lookup_record()
+            .filter(|_| plan.reads_trunk_tables(env))?;
         let table = plan.prepared.plan.point_table()?;
         let Moment::Snapshot(name) = plan.prepared.read_time(params, env.wall_us).ok()?? else {
             return None;

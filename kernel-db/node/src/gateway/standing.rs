@@ -256,7 +256,10 @@ impl Call {
         let params = std::iter::once(&*self.params);
         let fits_a_leader =
             !(plan.prepared.is_large || plan.prepared.is_timed() || plan.reads_system());
-        let reason = match (self.gateway).target(plans, params, Some((self.session, 0)))? {
+        let reason = match self
+            .gateway
+            .target(plans, params, Some((self.session, 0)))?
+        {
             Target::Group(group) => return Ok(group),
             _ if plan.reads_system() => "it reads the state of the nodes",
             Target::Here => "it reads no table",
@@ -308,7 +311,9 @@ impl Call {
             self.wait_for_credit().await?;
             let (request, deadline) = ((self.session, self.next.get()), Instant::now() + patience);
             let stored =
-                (gateway.txns).stored_anywhere(request, work.fingerprint(), deadline.into_std());
+                gateway
+                    .txns
+                    .stored_anywhere(request, work.fingerprint(), deadline.into_std());
             match stored.await? {
                 Some(stored) if stored.is_empty() => {
                     let message =
@@ -357,23 +362,25 @@ impl Call {
             finishes: self.finishes,
             at_most_once: self.at_most_once,
         };
-        (self.gateway.event_loop).submit_stream(stream, group, |id, seen| {
-            let cancel: Arc<AtomicBool> = Arc::default();
-            self.local.replace(Some((group, id, Arc::clone(&cancel))));
-            Request {
-                id,
-                task: Task::Stand(Arc::new(standing)),
-                session: None,
-                awaits_from: 0,
-                seen,
-                cancel: Some(cancel),
-                waited: Waited {
-                    gone: Some(Arc::clone(&self.info.hung_up)),
-                    ..Waited::default()
-                },
-                place: None,
-            }
-        });
+        self.gateway
+            .event_loop
+            .submit_stream(stream, group, |id, seen| {
+                let cancel: Arc<AtomicBool> = Arc::default();
+                self.local.replace(Some((group, id, Arc::clone(&cancel))));
+                Request {
+                    id,
+                    task: Task::Stand(Arc::new(standing)),
+                    session: None,
+                    awaits_from: 0,
+                    seen,
+                    cancel: Some(cancel),
+                    waited: Waited {
+                        gone: Some(Arc::clone(&self.info.hung_up)),
+                        ..Waited::default()
+                    },
+                    place: None,
+                }
+            });
         ended.await.unwrap_or_else(|_| gone())
     }
 
@@ -430,7 +437,9 @@ impl Call {
         self.last
             .set((!self.writes).then(|| Standing::digest(&reply)));
         let plan = self.plan.borrow();
-        (self.gateway.counter).count_statement(&self.info, (&plan, &self.params), None, false);
+        self.gateway
+            .counter
+            .count_statement(&self.info, (&plan, &self.params), None, false);
         if let Some(results) = self.results.upgrade() {
             results.push(reply);
         }

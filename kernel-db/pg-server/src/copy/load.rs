@@ -146,7 +146,8 @@ impl Load {
 
     /// 53200 if the node has no room for the data that waits.
     pub(super) fn hold_memory(&mut self) -> Result<()> {
-        (self.held).resize(self.bytes_ahead() + self.records.buffered_bytes())
+        self.held
+            .resize(self.bytes_ahead() + self.records.buffered_bytes())
     }
 
     pub(super) fn keep_notices(&mut self, notices: Vec<Notice>) {

@@ -97,8 +97,12 @@ pub(crate) struct Signals {
 
 impl Signals {
     fn forget_ended(&self) {
-        (self.ready.borrow_mut()).retain(|call| call.strong_count() > 0);
-        (self.pushed.borrow_mut()).retain(|call| call.strong_count() > 0);
+        self.ready
+            .borrow_mut()
+            .retain(|call| call.strong_count() > 0);
+        self.pushed
+            .borrow_mut()
+            .retain(|call| call.strong_count() > 0);
     }
 }
 

@@ -169,7 +169,11 @@ async fn watch(reader: &mut Reader, options: &Watch, mut bound: Bound) -> Result
     let registration = reader.backend.stand(&reader.info, bound, start, results)?;
     call.registration.get_or_init(|| registration);
     call.grant(first, options.credits);
-    (reader.queue.standing.borrow_mut()).insert(options.name.clone(), call);
+    reader
+        .queue
+        .standing
+        .borrow_mut()
+        .insert(options.name.clone(), call);
     Ok(())
 }
 

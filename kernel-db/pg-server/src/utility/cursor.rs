@@ -307,7 +307,12 @@ impl Reader {
         direction: Direction,
     ) -> Result<RangeInclusive<i64>> {
         let needed = self.cursors.open(name)?.rows_needed(direction);
-        if (self.cursors.running.as_ref()).is_some_and(|query| query.cursor == name) {
+        if self
+            .cursors
+            .running
+            .as_ref()
+            .is_some_and(|query| query.cursor == name)
+        {
             cursor_query::await_rows(self, needed).await?;
         }
         self.cursors.open(name)?.advance(direction)

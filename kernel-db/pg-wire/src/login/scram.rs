@@ -250,7 +250,9 @@ mod tests {
             &FIRST.replacen('n', "p=tls-server-end-point", 1),
         ));
         let other = BASE64.encode("p=tls-server-end-point,,other");
-        let error = (bound.unwrap()).finish(LAST.replace("biws", &other).as_bytes());
+        let error = bound
+            .unwrap()
+            .finish(LAST.replace("biws", &other).as_bytes());
         assert_eq!(error.unwrap_err().sqlstate(), "28000");
     }
 

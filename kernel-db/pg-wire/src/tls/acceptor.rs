@@ -60,7 +60,9 @@ impl Acceptor {
     ) -> Result<Self, Error> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
-        let verifier = (verifier.build()).map_err(|error| Error::General(error.to_string()))?;
+        let verifier = verifier
+            .build()
+            .map_err(|error| Error::General(error.to_string()))?;
         let certificate = chain.first().cloned();
         let end_point = certificate.as_ref().and_then(end_point);
         let not_after = |der: &CertificateDer<'_>| {
@@ -105,7 +107,9 @@ impl Acceptor {
         let Some((own, intermediates)) = chain.split_first() else {
             return Identity::Anonymous;
         };
-        let verified = (self.verifier).verify_client_cert(own, intermediates, UnixTime::now());
+        let verified = self
+            .verifier
+            .verify_client_cert(own, intermediates, UnixTime::now());
         match verified.and_then(|_| ParsedCertificate::try_from(own)) {
             Err(error) => Identity::Invalid(cause_of(&error)),
             Ok(parsed) if verify_server_name(&parsed, &node_name()).is_ok() => Identity::Node,
@@ -190,7 +194,8 @@ impl ClientCertVerifier for KeyOnly {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        (self.0).verify_tls12_signature(message, certificate, signature)
+        self.0
+            .verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -199,7 +204,8 @@ impl ClientCertVerifier for KeyOnly {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        (self.0).verify_tls13_signature(message, certificate, signature)
+        self.0
+            .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -172,7 +172,9 @@ fn configure(
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider));
-    let verifier = (verifier.build()).map_err(|error| format!("cannot be verified: {error}"))?;
+    let verifier = verifier
+        .build()
+        .map_err(|error| format!("cannot be verified: {error}"))?;
     verifier
         .verify_server_cert(&chain[0], &chain[1..], &node_name(), &[], UnixTime::now())
         .map_err(cause)?;

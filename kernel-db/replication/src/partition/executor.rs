@@ -425,11 +425,15 @@ impl<S: StateStore> Executor<S> {
                 self.sessions.record(session, number, outcome);
             } else {
                 self.record_outcome(session, number, outcome);
-                (self.sessions).release(session, request.awaits_from, &mut self.batch);
+                self.sessions
+                    .release(session, request.awaits_from, &mut self.batch);
             }
             rests = Rests::Effect;
         }
-        let again = (ran.result.as_ref()).is_err_and(|e| e.class() == Class::Retry);
+        let again = ran
+            .result
+            .as_ref()
+            .is_err_and(|e| e.class() == Class::Retry);
         self.hold(id, ran.result, rests);
         !again
     }
@@ -494,7 +498,9 @@ impl<S: StateStore> Executor<S> {
         self.floor_told = floor;
         let replaced = &mut self.batch.replaced;
         let patches = &mut self.batch.patches;
-        let mut ops = (self.overlay).close_at(index, (ts, cold_ts), replaced, patches);
+        let mut ops = self
+            .overlay
+            .close_at(index, (ts, cold_ts), replaced, patches);
         std::mem::swap(&mut self.batch.split_values, &mut self.overlay.split_values);
         self.overlay.journal.seal(ts, &mut ops);
         self.change_log

@@ -55,7 +55,8 @@ impl<S: StateStore> Store for AppliedRows<'_, S> {
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
         let mut rows = Vec::new();
-        (self.0).scan(scan.from, scan.to, scan.reverse, scan.limit, &mut rows)?;
+        self.0
+            .scan(scan.from, scan.to, scan.reverse, scan.limit, &mut rows)?;
         out.extend(rows.into_iter().map(|(key, row)| (key, row.value)));
         Ok(())
     }
@@ -207,7 +208,8 @@ impl Journal {
             return;
         }
         let fresh = false;
-        (self.shapes).extract(page, |key, value| ops.push(Op::Put { key, value, fresh }));
+        self.shapes
+            .extract(page, |key, value| ops.push(Op::Put { key, value, fresh }));
         let value = page.encode();
         self.head = Mark {
             position: self.head.position + page.events(),

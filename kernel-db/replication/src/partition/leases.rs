@@ -121,7 +121,9 @@ impl Leases {
                 || !self.wanted.is_empty() && self.is_wanted(holder.txn)
         };
         let fits = |span: &Span| span.is_key() || locks.admits_leased(span);
-        (spans.iter()).all(|span| fits(span) && !locks.any(span, refuses))
+        spans
+            .iter()
+            .all(|span| fits(span) && !locks.any(span, refuses))
     }
 
     /// Leases `spans`, which `may_grant` allowed, for `length_us` under the number that `next` told.

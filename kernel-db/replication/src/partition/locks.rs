@@ -154,7 +154,10 @@ impl Locks {
     /// A prepared write of `key`, or a claim on it that is not among `kept`.
     pub fn read_conflict(&self, key: &[u8], kept: &[TxnId]) -> Option<TxnId> {
         let of_key = (self.writers > 0).then(|| self.keys.get(key));
-        let around = (self.ranges.iter()).filter(|(span, by)| by.written && span.contains(key));
+        let around = self
+            .ranges
+            .iter()
+            .filter(|(span, by)| by.written && span.contains(key));
         let claims = self.leased.around(key).iter().take_while(|by| by.written);
         let all = of_key.flatten().into_iter().flatten();
         let mut all = all.chain(around.map(|(_, by)| by)).chain(claims);
@@ -409,7 +412,8 @@ impl Locks {
             }
             is_kept
         });
-        (self.ranges).retain(|(span, holder)| !(is_covered(holder) && is_within(span, range)));
+        self.ranges
+            .retain(|(span, holder)| !(is_covered(holder) && is_within(span, range)));
         owner.ranges -= all_ranges - self.ranges.len();
         let absorbed = before - (owner.keys.len() + owner.ranges);
         self.count -= absorbed;

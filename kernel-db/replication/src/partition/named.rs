@@ -88,7 +88,9 @@ impl<'a, S: StateStore> NamedValues<'a, S> {
             Some(value) => Op::Put { key, value, fresh },
             None => Op::Delete { key },
         };
-        (section.ops).extend(Chunk::of_row(chunk)?.writes.into_iter().map(op));
+        section
+            .ops
+            .extend(Chunk::of_row(chunk)?.writes.into_iter().map(op));
         Ok(())
     }
 

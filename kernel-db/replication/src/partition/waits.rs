@@ -121,7 +121,9 @@ impl Waits {
         now_us: u64,
         queue: &mut VecDeque<Request>,
     ) {
-        (written.clone()).for_each(|change| self.standing.changed(change));
+        written
+            .clone()
+            .for_each(|change| self.standing.changed(change));
         if self.watches.is_empty() {
             return;
         }

@@ -71,11 +71,16 @@ impl Echoes {
             self.term = response.term;
             self.stamps.clear();
         }
-        match (self.stamps.iter_mut()).find(|(member, _)| *member == response.from) {
+        match self
+            .stamps
+            .iter_mut()
+            .find(|(member, _)| *member == response.from)
+        {
             Some((_, newest_us)) => *newest_us = stamp_us.max(*newest_us),
             None => self.stamps.push((response.from, stamp_us)),
         }
-        (self.stamps).sort_unstable_by_key(|(_, stamp_us)| std::cmp::Reverse(*stamp_us));
+        self.stamps
+            .sort_unstable_by_key(|(_, stamp_us)| std::cmp::Reverse(*stamp_us));
         let mut quorum = HashSet::<u64, _>::from_iter([response.to]);
         self.stamps.iter().find_map(|(member, stamp_us)| {
             quorum.insert(*member);

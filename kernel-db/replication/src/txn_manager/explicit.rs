@@ -92,7 +92,8 @@ impl Explicit {
             Ok(_) => self.work.buffer.release(mark, self.savepoint),
             Err(_) => self.work.buffer.rollback_to(mark),
         }
-        (self.manager).return_unused(&self.holds, &mut self.work.known);
+        self.manager
+            .return_unused(&self.holds, &mut self.work.known);
         if self.work.known.has_relied_on_more_than_locks() && self.holds.has_any() {
             self.relocks_left.set(0);
         }
@@ -305,7 +306,9 @@ impl Explicit {
     ) -> LocalBoxFuture<'a, Result<Ended>> {
         Box::pin(async move {
             loop {
-                let ended = (self.manager).commit(&self.holds, &self.work, guards, record.clone());
+                let ended = self
+                    .manager
+                    .commit(&self.holds, &self.work, guards, record.clone());
                 match ended.await {
                     Err(error) if error.is_retry(sqlstate::SERIALIZATION_FAILURE) => {
                         if !self.relock(bounds).await {
@@ -360,7 +363,9 @@ impl Explicit {
             checked: false,
         };
         let needs: Vec<Need> = unlocked.into_iter().map(need).collect();
-        let fetched = (self.manager).fetch(&mut self.holds, &View::Latest, &[], &needs, bounds);
+        let fetched = self
+            .manager
+            .fetch(&mut self.holds, &View::Latest, &[], &needs, bounds);
         let fetched = Box::pin(fetched).await?;
         fetched.iter().try_for_each(|got| got.granted())
     }

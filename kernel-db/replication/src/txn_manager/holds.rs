@@ -216,7 +216,8 @@ impl Holds {
                 .entry(*table)
                 .or_insert(self.requester.subtransaction);
         }
-        (self.schema_version).set(self.schema_version.get().max(schema_version));
+        self.schema_version
+            .set(self.schema_version.get().max(schema_version));
     }
 
     /// Two-phase commit ends the granted locks from here on. A request that was given up may have

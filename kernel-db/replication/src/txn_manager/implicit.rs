@@ -234,7 +234,8 @@ impl TxnManager {
         let response = body.admit(output).map_err(Failed::Final)?;
         txn.harmless.set(false);
         let committed = self.commit(holds, work, &guards, record).await;
-        (txn.harmless).set(matches!(&committed, Err(e) if e.class() != Class::Unknown));
+        txn.harmless
+            .set(matches!(&committed, Err(e) if e.class() != Class::Unknown));
         Ok(match committed? {
             Ended::Committed(_) => Finished::Ran(response),
             Ended::Repeated(stored) => Finished::Repeated(stored),

@@ -439,7 +439,8 @@ impl Known {
             return Ok(());
         };
         self.quota.read(1)?;
-        (self.quota).retain(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+        self.quota
+            .retain(key.len() + value.as_ref().map_or(0, Bytes::len))?;
         if matches!(self.view, View::Latest) {
             // The row that was read without a lock must not be older than any locked one.
             self.points.clear();

@@ -117,7 +117,9 @@ impl Rows for OwnedRows<'_> {
     }
 
     fn expect_ranges(&mut self, ranges: &[(u32, Scan<'_>)]) -> Result<()> {
-        let stored = (ranges.iter()).filter(|r| self.owned.claim(r.1.from) != Claim::New);
+        let stored = ranges
+            .iter()
+            .filter(|r| self.owned.claim(r.1.from) != Claim::New);
         self.rows
             .expect_ranges(&stored.copied().collect::<Vec<_>>())
     }

@@ -39,8 +39,11 @@ impl Explicit {
     ) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let keys: Vec<Bytes> = tables.iter().map(|table| table_lock_key(*table)).collect();
-            let injected =
-                (self.manager.config.injected).is(InjectedBug::TableLockedInOnePartition);
+            let injected = self
+                .manager
+                .config
+                .injected
+                .is(InjectedBug::TableLockedInOnePartition);
             if lock.mode == LockMode::Update && !injected {
                 self.lock_everywhere(&keys, &[], lock, bounds).await?;
             } else {

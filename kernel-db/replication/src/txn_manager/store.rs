@@ -330,7 +330,8 @@ impl Pushdown for TxnStore<'_> {
         if let Some(branch) = self.branch {
             (from, to) = branch.users_lane().range(&from, &to);
         }
-        (self.rows).push_down(&groups, request, Span::range(from.into(), to.into()))
+        self.rows
+            .push_down(&groups, request, Span::range(from.into(), to.into()))
     }
 
     fn enter_branch(&mut self, branch: Branch) {

@@ -47,7 +47,8 @@ impl World {
         };
         self.totals.add("turns beside other loops", 1);
         held.sort_by_key(|(_, output)| matches!(output, Output::Reply { .. }));
-        (held.into_iter()).try_for_each(|(group, output)| self.carry_out(id.0, group, output))
+        held.into_iter()
+            .try_for_each(|(group, output)| self.carry_out(id.0, group, output))
     }
 }
 

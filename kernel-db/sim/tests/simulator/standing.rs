@@ -248,7 +248,9 @@ impl World {
             || !self.calm && self.rng.permille(30)
         {
             // The node may not notice that the connection is gone.
-            (registration.cancel).store(self.rng.permille(500), Ordering::Relaxed);
+            registration
+                .cancel
+                .store(self.rng.permille(500), Ordering::Relaxed);
             self.totals.add("standing calls left behind", 1);
             return self.register(index, leader);
         }
@@ -279,7 +281,9 @@ impl World {
             first: next,
             credit_end: credit_end.clone(),
             awaited: Arc::clone(&awaited),
-            last: (subscriber.last).map(|last| Standing::digest(&encode(&[last]))),
+            last: subscriber
+                .last
+                .map(|last| Standing::digest(&encode(&[last]))),
             finishes: false,
             at_most_once: subscriber.at_most_once,
         };
@@ -295,7 +299,9 @@ impl World {
         request.cancel = Some(Arc::clone(&registration.cancel));
         request.waited.gone = (!is_forwarded).then(Arc::default);
         self.subscribers.all[index].current = Some(request.id);
-        (self.subscribers.registrations).insert(request.id, registration);
+        self.subscribers
+            .registrations
+            .insert(request.id, registration);
         self.input(node, group, Input::Request(request))
     }
 

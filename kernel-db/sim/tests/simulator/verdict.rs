@@ -40,8 +40,10 @@ impl World {
         if self.members_of(group).any(prepared) {
             return false;
         }
-        let has_all =
-            |node: &Node| (self.subscribers).have_all(group, node.machine.member(group).store());
+        let has_all = |node: &Node| {
+            self.subscribers
+                .have_all(group, node.machine.member(group).store())
+        };
         all.iter().filter(|status| status.open).count() == 1
             && all.iter().all(|s| s.last_index == end && s.applied == end)
             && self.members_of(group).all(has_all)

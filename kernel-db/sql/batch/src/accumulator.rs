@@ -147,8 +147,10 @@ impl<'p> Accumulator<'p> {
     pub fn add(&mut self, values: &Vector, groups: &[u32], count: usize) -> Result<()> {
         let (kind, aggregate) = (self.aggregate.kind, self.aggregate);
         let has_nulls = values.may_have_nulls();
-        let rows =
-            (groups.iter().enumerate()).filter(|(at, _)| !(has_nulls && values.is_null(*at)));
+        let rows = groups
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| !(has_nulls && values.is_null(*at)));
         let only_group = only_group(groups).filter(|_| !has_nulls);
         if self.counts() {
             let counts = &mut self.lane(Kind::Int8, count).counts;

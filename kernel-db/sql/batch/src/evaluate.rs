@@ -212,7 +212,8 @@ fn truths_within(
     let spread = |bits: &BooleanBuffer| {
         let mut all = BooleanBufferBuilder::new(batch.rows);
         all.append_n(batch.rows, false);
-        (bits.set_indices()).for_each(|at| all.set_bit(rows[at] as usize, true));
+        bits.set_indices()
+            .for_each(|at| all.set_bit(rows[at] as usize, true));
         all.finish()
     };
     let nulls = known_rows(&found).map(|valid| NullBuffer::new(spread(&valid)));

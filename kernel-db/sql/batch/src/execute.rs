@@ -46,7 +46,8 @@ impl Memory {
     fn scoped(&self, run: impl FnOnce() -> Result<Batch>) -> Result<Batch> {
         let before = self.bytes.load(Ordering::Relaxed);
         let batch = run()?;
-        (self.bytes).fetch_min(before + held_bytes(&batch) as u64, Ordering::Relaxed);
+        self.bytes
+            .fetch_min(before + held_bytes(&batch) as u64, Ordering::Relaxed);
         Ok(batch)
     }
 
@@ -208,7 +209,9 @@ impl Executor<'_, '_> {
                 pipeline
             }
             Operator::Append(inputs) => {
-                let batches = (inputs.iter()).map(|own| self.collect(own, &needed, keys.clone()));
+                let batches = inputs
+                    .iter()
+                    .map(|own| self.collect(own, &needed, keys.clone()));
                 Pipeline::of_batches(batches.collect::<Result<_>>()?)
             }
             Operator::Join(join) => self.join(join, needed, keys)?,

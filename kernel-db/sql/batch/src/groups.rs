@@ -184,7 +184,8 @@ impl<'p> Groups<'p> {
         }
         for (kept, parts) in self.kept.iter_mut().zip(other.kept) {
             for (mut own, values) in parts {
-                (own.iter_mut()).for_each(|group| *group = groups[*group as usize]);
+                own.iter_mut()
+                    .for_each(|group| *group = groups[*group as usize]);
                 kept.push((own, values));
             }
         }
@@ -232,7 +233,10 @@ impl<'p> Groups<'p> {
             self.number(Vec::new(), 1)?;
         }
         let mut batch = self.key_values()?;
-        (batch.columns.iter_mut()).for_each(|(place, _)| *place += first_place);
+        batch
+            .columns
+            .iter_mut()
+            .for_each(|(place, _)| *place += first_place);
         let mut sorted = Vec::with_capacity(self.calls.len());
         for (at, (call, kept)) in self.calls.iter().zip(&mut self.kept).enumerate() {
             let keeps = call.within.as_ref().is_some_and(|own| own.keeper == at);
@@ -245,7 +249,9 @@ impl<'p> Groups<'p> {
                 Some((within, values)) => values.results(within, ctx)?,
                 None => self.accumulators[at].0.finish(batch.rows)?,
             };
-            (batch.columns).push((first_place + self.keys.len() + at, results));
+            batch
+                .columns
+                .push((first_place + self.keys.len() + at, results));
         }
         if needed.contains(&KEY) {
             let firsts = (0..batch.rows).map(|group| Value::bytea(self.first(group).to_vec()));

@@ -155,7 +155,9 @@ impl<'p> HashJoin<'p> {
         let unmatched = BooleanBuffer::collect_bool(batch.rows, |row| !is_matched[row]);
         let mut alone = batch.only(&self.needed).filter(&unmatched)?;
         let places = self.built.only(&self.needed).columns.into_iter();
-        (alone.columns).extend(places.map(|(place, _)| (place, Vector::Constant(Value::Null))));
+        alone
+            .columns
+            .extend(places.map(|(place, _)| (place, Vector::Constant(Value::Null))));
         emit(alone, ctx)
     }
 
@@ -170,7 +172,10 @@ impl<'p> HashJoin<'p> {
         while !open.is_empty() {
             let rows = open.iter().map(|row| (*row, keys[*row as usize]));
             self.pairs((batch, rows), tried.clone(), ctx, &mut |pairs, _| {
-                (pairs.probing.iter()).for_each(|row| is_matched[*row as usize] = true);
+                pairs
+                    .probing
+                    .iter()
+                    .for_each(|row| is_matched[*row as usize] = true);
                 Ok(())
             })?;
             let has_more = |row: usize| self.candidates(keys[row]).len() > tried.end;

@@ -48,7 +48,9 @@ impl Within {
     /// The result for `count` values other than NULL, which `ascending` gives by their positions.
     fn result(&self, count: usize, ascending: &dyn Fn(usize) -> Value) -> Result<Value> {
         if self.is_descending {
-            return (self.set).result(&self.fraction, count, &|at| ascending(count - 1 - at));
+            return self
+                .set
+                .result(&self.fraction, count, &|at| ascending(count - 1 - at));
         }
         self.set.result(&self.fraction, count, ascending)
     }

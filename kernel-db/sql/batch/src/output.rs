@@ -52,7 +52,11 @@ impl<'q> Output<'q> {
         let mut needed = places_of(plan.sort.iter().map(|(key, ..)| key));
         needed.extend(plan.needed.iter().chain(&plan.order));
         let mut keys = plan.sort.clone();
-        keys.extend((plan.order.iter()).map(|place| (Expr::Column(*place), false, false)));
+        keys.extend(
+            plan.order
+                .iter()
+                .map(|place| (Expr::Column(*place), false, false)),
+        );
         let wanted = limit
             .filter(|_| !plan.sort.is_empty())
             .map(|limit| limit.rows());

@@ -81,7 +81,9 @@ impl Statistics {
             return Ok(None);
         };
         if let Some((kept, changed)) = survey.kept() {
-            (survey.columns).extend(kept.columns.iter().map(|own| own.column.clone()));
+            survey
+                .columns
+                .extend(kept.columns.iter().map(|own| own.column.clone()));
             if changed <= 1.0 && columns.iter().all(|column| kept.of(column).is_some()) {
                 if changed > STALE_SHARE || ctx.env.wall_us - kept.gathered_us > STALE_AGE_US {
                     survey.run_in_background(ctx.env.wall_us);

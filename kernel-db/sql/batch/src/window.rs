@@ -49,7 +49,10 @@ pub struct Call<'q> {
 impl Window<'_> {
     /// The places of the input that it reads.
     pub fn inputs(&self) -> Places {
-        let keys = (self.passes.iter()).flat_map(|pass| pass.partition.iter().chain(&pass.order));
+        let keys = self
+            .passes
+            .iter()
+            .flat_map(|pass| pass.partition.iter().chain(&pass.order));
         let calls = self.passes.iter().flat_map(|pass| &pass.calls);
         let args = calls.flat_map(|call| call.args.iter().chain(&call.filter));
         let mut places = places_of(keys.chain(args));
@@ -103,7 +106,9 @@ pub fn extend(
     let mut positions = vec![0; batch.rows];
     let mut bytes_left = BYTES_MAX;
     for pass in &window.passes {
-        (executor.memory).check(batch.rows * (SORT_ROW_BYTES + ROW_BYTES))?;
+        executor
+            .memory
+            .check(batch.rows * (SORT_ROW_BYTES + ROW_BYTES))?;
         let sorted = sort(pass, &window.order, &batch, executor)?;
         for (position, row) in (0..).zip(&sorted.rows) {
             positions[*row as usize] = position;

@@ -269,7 +269,8 @@ fn fill<'w>(
             let same = word_of(value, dictionary);
             words.for_each(|word| *word = same);
         }
-        _ => (words.enumerate())
+        _ => words
+            .enumerate()
             .for_each(|(row, word)| *word = word_of(&column.get(row), dictionary)),
     }
 }

@@ -289,7 +289,9 @@ impl<'r> TableReader<'r> {
         let mut resume = Some(first.to_vec());
         while let Some(from) = resume.take() {
             if !std::mem::take(&mut is_read) {
-                resume = (self.replica).read(&from, &end, ROW_GROUP_ROWS, &mut self.stored)?;
+                resume = self
+                    .replica
+                    .read(&from, &end, ROW_GROUP_ROWS, &mut self.stored)?;
             }
             for (key, row) in self.stored.rows() {
                 if keys.next_if(|wanted| **wanted == key).is_some() && !f(key, row)? {

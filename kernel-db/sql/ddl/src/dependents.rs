@@ -94,7 +94,11 @@ pub(super) fn dependents_of(change: &Change<'_>, oid: u32) -> Vec<Dependent> {
 fn parts_using(change: &Change<'_>, table: &Table, oid: u32, found: &mut Vec<Dependent>) {
     let (catalog, own) = (change.shared(), table.meta.oid);
     let uses = |references: References| references.objects.contains(&oid);
-    if (table.materialized.as_ref()).is_some_and(|own| own.depends.contains(&oid)) {
+    if table
+        .materialized
+        .as_ref()
+        .is_some_and(|own| own.depends.contains(&oid))
+    {
         return found.push(Dependent::Object(own));
     }
     let keys = table.foreign_keys.iter().filter(|key| key.parent == oid);

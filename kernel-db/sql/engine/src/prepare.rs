@@ -215,7 +215,7 @@ impl Prepared {
 
     /// False for DDL without a query: it reads only what it has locked.
     pub fn takes_snapshot(&self) -> bool {
-        (self.ddl.as_ref()).is_none_or(|ddl| ddl.takes_snapshot)
+        self.ddl.as_ref().is_none_or(|ddl| ddl.takes_snapshot)
     }
 
     /// True if it may change a setting, or ask for the id or the modes of its transaction.
@@ -350,7 +350,10 @@ impl Prepared {
         if self.is_large {
             ctx.env.budget.leave_event_loop()?;
         }
-        let variant = (self.variants.as_ref()).and_then(|all| all.plan(self, params));
+        let variant = self
+            .variants
+            .as_ref()
+            .and_then(|all| all.plan(self, params));
         let done = match variant {
             Some(plan) => {
                 let run = |ctx: &mut ExecCtx<'_>| exec::run_plan(&plan, ctx, params, usize::MAX);
@@ -494,7 +497,8 @@ impl PreparedExpr {
 
     #[inline]
     fn code(&self) -> &compiled::Expression {
-        (self.code).get_or_init(|| compiled::Expression::compile(&self.expr))
+        self.code
+            .get_or_init(|| compiled::Expression::compile(&self.expr))
     }
 
     pub fn routing(&self) -> &Routing {

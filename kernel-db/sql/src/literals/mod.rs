@@ -111,11 +111,13 @@ impl<T: AsRef<Prepared>> Templates<T> {
         let template = Template::of(&own, text, &self.literals, wrap);
         self.set_key(text, None)?;
         let Some(template) = template else {
-            (self.shapes).put(self.key.clone(), Shape::Refused(catalog.version));
+            self.shapes
+                .put(self.key.clone(), Shape::Refused(catalog.version));
             return None;
         };
         let lifted = Arc::clone(template.lifted());
-        (self.shapes).put(self.key.clone(), Shape::Lifted(Arc::clone(&lifted)));
+        self.shapes
+            .put(self.key.clone(), Shape::Lifted(Arc::clone(&lifted)));
         self.set_key(text, Some(&lifted))?;
         let bound = template.bind(text, &self.literals);
         self.templates.put(self.key.clone(), template);

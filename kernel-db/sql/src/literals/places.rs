@@ -77,7 +77,8 @@ impl Places<'_> {
                 Some(Object::View(_)) => self.has_views = true,
                 Some(Object::Table(table)) => {
                     for text in table.indexes.iter().flat_map(|index| &index.predicate) {
-                        (self.in_predicates).extend(columns(&parse_expression(text).ok()?));
+                        self.in_predicates
+                            .extend(columns(&parse_expression(text).ok()?));
                     }
                 }
                 _ => {}
@@ -91,7 +92,10 @@ impl Places<'_> {
             Statement::Query(query) => self.query(query),
             Statement::Insert(insert) => self.insert(insert),
             Statement::Update(update) => {
-                (update.assignments.iter()).for_each(|own| self.value(&own.value));
+                update
+                    .assignments
+                    .iter()
+                    .for_each(|own| self.value(&own.value));
                 update.selection.iter().for_each(|own| self.condition(own));
             }
             Statement::Delete(delete) => {
@@ -116,7 +120,10 @@ impl Places<'_> {
         if let Some(ast::OnInsert::OnConflict(conflict)) = &insert.on
             && let ast::OnConflictAction::DoUpdate(update) = &conflict.action
         {
-            (update.assignments.iter()).for_each(|own| self.value(&own.value));
+            update
+                .assignments
+                .iter()
+                .for_each(|own| self.value(&own.value));
             update.selection.iter().for_each(|own| self.condition(own));
         }
     }

@@ -96,7 +96,9 @@ fn is_sign(token_before: u8, byte_before: u8) -> bool {
 /// The end of the number at `at`, and its class if it has only digits and a decimal point.
 fn number(text: &str, at: usize) -> (usize, Option<Class>) {
     let rest = &text.as_bytes()[at + 1..];
-    let length = (rest.iter()).position(|&byte| !word(byte) && byte != b'.' && byte != b'$');
+    let length = rest
+        .iter()
+        .position(|&byte| !word(byte) && byte != b'.' && byte != b'$');
     let end = at + 1 + length.unwrap_or(rest.len());
     let written = &text[at..end];
     let class = match written.parse::<i64>() {

@@ -90,7 +90,9 @@ fn only_a_superuser_changes_the_options() {
     .unwrap();
     let mut context = Context::of_user("other");
     context.role_id = db.catalog.role("other").unwrap().meta.oid;
-    let catalog = (db.catalog).scoped(&Arc::new(kernel_sql::settings::name_scope(&context)));
+    let catalog = db
+        .catalog
+        .scoped(&Arc::new(kernel_sql::settings::name_scope(&context)));
     for change in [
         "SET (dbos.opt_outs = 'known')",
         "SET (dbos.cluster_local = true)",

@@ -41,7 +41,8 @@ fn check_in_steps(db: &mut Database, ends_early: bool) -> Vec<Found> {
 pub fn assert_finds(db: &mut Database, expected: &[(ProblemKind, &str, Option<&str>)]) {
     for ends_early in [false, true] {
         let found = check_in_steps(db, ends_early);
-        let found: Vec<_> = (found.iter())
+        let found: Vec<_> = found
+            .iter()
             .map(|(kind, name, row)| (*kind, name.as_str(), row.as_deref()))
             .collect();
         assert_eq!(found, expected);

@@ -37,7 +37,10 @@ fn is_plain(entry: &AppliedEntry) -> bool {
     entry.runs.is_empty()
         && !is_rare(entry)
         && entry.ops.iter().all(is_small)
-        && (entry.sections.iter()).all(|section| section.ops.iter().all(is_small))
+        && entry
+            .sections
+            .iter()
+            .all(|section| section.ops.iter().all(is_small))
 }
 
 /// True if the history needs a row that only RocksDB has.
@@ -48,7 +51,10 @@ fn needs_stored_rows(entry: &AppliedEntry, recent: &Recent) -> bool {
         Op::DeleteRange { .. } => true,
     };
     entry.ops.iter().any(needs_row)
-        || (entry.sections.iter()).any(|section| section.ops.iter().any(needs_row))
+        || entry
+            .sections
+            .iter()
+            .any(|section| section.ops.iter().any(needs_row))
 }
 
 /// Writes a put or a delete. Returns its key and value if it needs RocksDB's row first.
@@ -299,7 +305,9 @@ impl RocksState {
     fn complete_pins(&self, before: &Pins, mut wanted: Pins) -> Pins {
         let (start, purged) = (self.history_start(), self.purged_ts.load(Ordering::SeqCst));
         let is_complete = |ts: u64| ts >= start && (before.is_open || ts >= purged);
-        (wanted.stamps).retain(|ts| before.contains(*ts) || is_complete(*ts));
+        wanted
+            .stamps
+            .retain(|ts| before.contains(*ts) || is_complete(*ts));
         wanted
     }
 
@@ -325,7 +333,10 @@ impl RocksState {
             (writer.forgetful, writer.unflushed) = (true, true);
         }
         // After a failed sync, a later one may succeed although bytes are lost.
-        (self.values.files.sync()).inspect_err(|_| writer.broken = true)?;
+        self.values
+            .files
+            .sync()
+            .inspect_err(|_| writer.broken = true)?;
         let recent = self.read_recent();
         let meta = self.meta();
         self.stored_ts.store(meta.last_ts, Ordering::SeqCst);

@@ -264,7 +264,8 @@ impl StateSnapshot for RocksState {
     fn get_near(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
         self.values.reading(|| {
             let mut row = self.near_row(key, ts)?;
-            (row.iter_mut()).try_for_each(|row| self.values.resolve(&mut row.value))?;
+            row.iter_mut()
+                .try_for_each(|row| self.values.resolve(&mut row.value))?;
             Ok(row)
         })
     }
@@ -330,7 +331,8 @@ impl StateSnapshot for RocksState {
             }
             drop(merged);
             drop(recent);
-            (rows.iter_mut()).try_for_each(|(_, row)| self.values.resolve(&mut row.value))?;
+            rows.iter_mut()
+                .try_for_each(|(_, row)| self.values.resolve(&mut row.value))?;
             Ok(Some(rows))
         })
     }
@@ -360,7 +362,8 @@ impl StateSnapshot for RocksState {
         ts: u64,
         batch: &mut RowBatch,
     ) -> Result<Option<Vec<u8>>> {
-        (self.values).reading(|| self.read_batch((from, to), limit, ts, batch))
+        self.values
+            .reading(|| self.read_batch((from, to), limit, ts, batch))
     }
 
     fn scan_unchanged(
@@ -371,7 +374,8 @@ impl StateSnapshot for RocksState {
         ts: u64,
         batch: &mut RowBatch,
     ) -> Result<Option<Vec<u8>>> {
-        (self.values).reading(|| self.read_unchanged((from, to), limit, ts, batch))
+        self.values
+            .reading(|| self.read_unchanged((from, to), limit, ts, batch))
     }
 
     fn column_cache(&self, table: u32, ts: u64) -> Result<Option<Box<dyn TableCache>>> {

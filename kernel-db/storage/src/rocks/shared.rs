@@ -135,7 +135,9 @@ impl RocksShared {
     }
 
     pub(crate) fn is_observed(&self) -> bool {
-        (self.observer.as_ref()).is_some_and(|observer| observer.is_active())
+        self.observer
+            .as_ref()
+            .is_some_and(|observer| observer.is_active())
     }
 
     /// The log tells the stores here which values it has written to segments.

@@ -105,7 +105,10 @@ impl RocksState {
     /// Forgets the spills that RocksDB has flushed, and returns the others.
     pub(super) fn unflushed(&self) -> MutexGuard<'_, Unflushed> {
         let durable = self.durable_index();
-        let mut spills = (self.unflushed.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut spills = self
+            .unflushed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         spills.retain(|(applied, _)| *applied > durable);
         spills
     }

@@ -194,7 +194,8 @@ impl Values {
                 Piece::Literal(bytes) => value.extend_from_slice(bytes),
             }
         }
-        (self.loaded_bytes).fetch_add(value.len() as u64, Ordering::Relaxed);
+        self.loaded_bytes
+            .fetch_add(value.len() as u64, Ordering::Relaxed);
         if checksum(&value) != reference.checksum {
             let first = reference.extents().next();
             let segment = first.map_or(0, |extent: Extent| extent.segment);

@@ -82,7 +82,9 @@ impl Reader {
         if self.ranges.is_empty() {
             return Some(extent.offset);
         }
-        let behind = (self.ranges).partition_point(|range| range.0 <= extent.offset);
+        let behind = self
+            .ranges
+            .partition_point(|range| range.0 <= extent.offset);
         let (offset, length, position) = self.ranges[behind.checked_sub(1)?];
         let skipped = extent.offset - offset;
         (skipped + extent.length <= length).then(|| position.saturating_add(skipped))
@@ -164,7 +166,10 @@ impl DiskSegments {
     }
 
     fn sync_if(&self, is_due: fn(&State) -> bool) -> Result<()> {
-        let mut failure = (self.sync_failure.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut failure = self
+            .sync_failure
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if failure.is_none() && is_due(&self.state()) {
             *failure = self.sync_files().err();
         }

@@ -129,7 +129,9 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
     }
 
     fn exclude_appends(&self) -> RwLockWriteGuard<'_, ()> {
-        (self.appending.write()).unwrap_or_else(PoisonError::into_inner)
+        self.appending
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn is_large(&self, entry: &Entry, sync: bool) -> bool {
@@ -186,8 +188,11 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
     fn write_data(&self, group: u32, entry: &Entry) -> Result<Extent> {
         let newest = self.lock_segments().newest.get(&group).copied();
         let segment = newest.map_or_else(|| self.files.create(group as u16), Ok)?;
-        let extent = (self.files).append(segment, std::slice::from_ref(&entry.data))?[0];
-        (self.appended_bytes).fetch_add(extent.length, Ordering::Relaxed);
+        let extent = self
+            .files
+            .append(segment, std::slice::from_ref(&entry.data))?[0];
+        self.appended_bytes
+            .fetch_add(extent.length, Ordering::Relaxed);
         let mut segments = self.lock_segments();
         let last_index = segments.last_index.entry(segment).or_default();
         *last_index = entry.index.max(*last_index);
@@ -296,7 +301,10 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
 
     /// Replaces the segments of which the log needs less than half.
     fn shrink_segments(&self, live_bytes: u64) -> Result<()> {
-        let mut last = (self.replacing.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut last = self
+            .replacing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let bytes = self.segment_bytes();
         if bytes.saturating_sub(SLACK_BYTES) / 2 <= live_bytes || *last == (bytes, live_bytes) {
             return Ok(());
@@ -323,7 +331,10 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
         if !self.has_large(&writes, sync) {
             return self.inner.append(writes, sync);
         }
-        let _appending = (self.appending.read()).unwrap_or_else(PoisonError::into_inner);
+        let _appending = self
+            .appending
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
         let moved = self.move_data(&mut writes, sync)?;
         self.note_all_placed(moved);
         self.inner.append(writes, sync)
@@ -405,7 +416,10 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
     }
 
     fn purge(&self, live_bytes: u64) -> Result<()> {
-        let _replacing = (self.replacing.lock()).unwrap_or_else(PoisonError::into_inner);
+        let _replacing = self
+            .replacing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let live = self.close_all()?;
         let mut result = Ok(());
         for (segment, extents) in live {

@@ -47,7 +47,8 @@ impl Buffers {
     fn forget(&mut self, is_gone: impl Fn(&Buffer) -> bool) {
         let by_address = &mut self.by_address;
         by_address.retain(|_, buffer| !is_gone(buffer));
-        (self.addresses).retain(|address| by_address.contains_key(address));
+        self.addresses
+            .retain(|address| by_address.contains_key(address));
         self.bytes = by_address.values().map(|buffer| buffer.bytes.len()).sum();
         self.new_bytes = 0;
     }
@@ -97,7 +98,8 @@ impl Placed {
     }
 
     pub(super) fn forget_segment(&self, segment: u64) {
-        (self.buffers()).forget(|buffer| buffer.extent.segment == segment);
+        self.buffers()
+            .forget(|buffer| buffer.extent.segment == segment);
     }
 
     /// The checksum of `value`, if the log has hashed it as a piece of its entry.

@@ -191,7 +191,9 @@ fn a_damaged_value_is_never_returned() {
     std::fs::write(path, bytes).unwrap();
     assert_eq!(node.value(0), block(0));
     assert_eq!(node.state.get(&key(1)).unwrap_err().sqlstate(), "XX001");
-    let scanned = (node.state).scan_batch(&key(1), &key(9), 9, 1, &mut Default::default());
+    let scanned = node
+        .state
+        .scan_batch(&key(1), &key(9), 9, 1, &mut Default::default());
     assert_eq!(scanned.unwrap_err().sqlstate(), "XX001");
     assert_eq!(
         node.log.entries(1, 1, 2, 1).unwrap_err().sqlstate(),

@@ -31,7 +31,9 @@ impl Choice {
     }
 
     fn marked(&self, sign: char) -> impl Iterator<Item = &str> {
-        (self.marks.iter()).filter_map(move |mark| mark.strip_prefix(sign))
+        self.marks
+            .iter()
+            .filter_map(move |mark| mark.strip_prefix(sign))
     }
 
     /// 0 if the flags rule it out.
@@ -108,7 +110,9 @@ impl<'g> Expansion<'g> {
         let grammar = self.grammar;
         let rule = grammar.0.get(name);
         let rule = rule.unwrap_or_else(|| panic!("there is no rule {name}"));
-        let choice = (rule.choices).choose_weighted(&mut self.rng, |c| c.weight(&self.flags));
+        let choice = rule
+            .choices
+            .choose_weighted(&mut self.rng, |c| c.weight(&self.flags));
         let choice = choice.unwrap_or_else(|_| panic!("no choice of {name} is allowed"));
         self.flags.extend(choice.marked('+'));
         let text = self.text(&choice.text);

@@ -69,7 +69,10 @@ impl Owner {
         Ok(Self {
             account,
             shared,
-            url: (login.password.is_some()).then(|| (context.task_url)(&login.user)),
+            url: login
+                .password
+                .is_some()
+                .then(|| (context.task_url)(&login.user)),
             login,
             is_administrator,
             sandbox_rule,

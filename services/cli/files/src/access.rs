@@ -33,7 +33,9 @@ impl Actor {
 
     /// True if policies bind the role.
     pub fn is_restricted(&self) -> bool {
-        (self.identity.as_ref()).is_some_and(|own| !own.is_administrator)
+        self.identity
+            .as_ref()
+            .is_some_and(|own| !own.is_administrator)
     }
 
     fn role(&self) -> Option<&str> {

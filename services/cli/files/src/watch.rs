@@ -19,7 +19,8 @@ pub async fn watch(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
     let mut watcher = volume.watch().await?;
     tell(format!("watching {}; Ctrl-C ends it", shown(&top)));
     let is_within = |path: &Option<String>| {
-        (path.as_ref()).is_some_and(|path| *path == top || path.starts_with(&below))
+        path.as_ref()
+            .is_some_and(|path| *path == top || path.starts_with(&below))
     };
     loop {
         for change in watcher.poll().await? {
@@ -39,7 +40,9 @@ fn print(change: EntryChange, as_json: bool) {
         (from, Some(to)) => ("renamed", to, from),
     };
     let at = times::shown(change.at);
-    let origin = (from.as_deref()).map_or(String::new(), |from| format!("{} -> ", shown(from)));
+    let origin = from
+        .as_deref()
+        .map_or(String::new(), |from| format!("{} -> ", shown(from)));
     let text = format!("{at} {event} {origin}{}", shown(&path));
     report(
         as_json,

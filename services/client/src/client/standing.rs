@@ -246,7 +246,7 @@ impl StandingCall {
         let is_near = |registered: &&Registered| {
             self.statement.options.is_alone
                 && registered.route.is_pushed
-                && (registered.route.feed).serves(
+                && registered.route.feed.serves(
                     &self.client.inner.shared,
                     place_of(&self.client, call.key.slot()),
                 )
@@ -261,7 +261,9 @@ impl StandingCall {
         };
         let feed = Arc::clone(&registered.route.feed);
         let started = Instant::now();
-        let mut held = (feed.lane).begin_held(&feed.connection, call.sql, call.params);
+        let mut held = feed
+            .lane
+            .begin_held(&feed.connection, call.sql, call.params);
         let deadline = started.checked_add(wait);
         let mut received = None;
         if let Some(held) = &mut held {
@@ -529,7 +531,9 @@ async fn finish_exchange<T>(
     next: impl Future<Output = T>,
 ) -> (Result<Rows>, T) {
     feed.connection.wire.hold_next_response();
-    let called = (feed.lane).finish_held(held, call.sql, call.params, wait, started.into_std());
+    let called = feed
+        .lane
+        .finish_held(held, call.sql, call.params, wait, started.into_std());
     let mut called = pin!(maybe_done(called));
     let mut next = pin!(next);
     let next = poll_fn(|cx| {

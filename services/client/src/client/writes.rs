@@ -41,7 +41,10 @@ impl Writes {
         let Some(count) = &mut self.count else {
             return;
         };
-        let end = (self.aftermath_end.take()).unwrap_or_else(|| Instant::now() + PAUSE_MAX);
+        let end = self
+            .aftermath_end
+            .take()
+            .unwrap_or_else(|| Instant::now() + PAUSE_MAX);
         if timeout_at(end.into(), count.changed()).await.is_ok() && !self.aftermath.is_zero() {
             self.aftermath_end = Some(Instant::now() + self.aftermath);
         }

@@ -36,7 +36,10 @@ pub fn apply(
     given: &[(String, String)],
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<()> {
-    let is_unix = (config.get_hosts().iter()).any(|host| matches!(host, Host::Unix(_)));
+    let is_unix = config
+        .get_hosts()
+        .iter()
+        .any(|host| matches!(host, Host::Unix(_)));
     let may_encrypt = tls.mode != Mode::Disable;
     for (key, name) in PARAMETERS {
         let in_text = given.iter().rev().find(|(given, _)| given == key);

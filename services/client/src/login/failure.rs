@@ -18,7 +18,9 @@ pub fn of_attempt(error: &tokio_postgres::Error) -> Error {
     if let Some(answer) = error.as_db_error() {
         return Error::from_server(classify(answer.code().code()), answer);
     }
-    let io = (error.source()).and_then(|source| source.downcast_ref::<std::io::Error>());
+    let io = error
+        .source()
+        .and_then(|source| source.downcast_ref::<std::io::Error>());
     if let Some(tls) = io.and_then(|io| io.get_ref()?.downcast_ref::<rustls::Error>()) {
         return of_tls(tls);
     }

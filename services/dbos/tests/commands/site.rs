@@ -59,7 +59,8 @@ impl Site {
     /// The rows of the statements, as lines of JSON.
     #[track_caller]
     pub fn sql(&self, cluster: &str, sql: &str) -> String {
-        (self.0).dbos(&["sql", "--name", cluster, "--json", "-c", sql])
+        self.0
+            .dbos(&["sql", "--name", cluster, "--json", "-c", sql])
     }
 
     /// The only value of a query.

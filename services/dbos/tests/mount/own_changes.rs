@@ -15,7 +15,8 @@ struct Random(u64);
 
 impl Random {
     fn below(&mut self, bound: u64) -> u64 {
-        self.0 = (self.0)
+        self.0 = self
+            .0
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1);
         (self.0 >> 33) % bound
@@ -86,7 +87,8 @@ fn compare(flags: &[&str]) {
         roots.iter().for_each(|root| fs::create_dir(root).unwrap());
         for step in 0..400 {
             let (kind, from, to) = (random.below(17), random.path(), random.path());
-            let [found, expected] = (roots.each_ref())
+            let [found, expected] = roots
+                .each_ref()
                 .map(|root| change(root, kind, &from, &to).map_err(|error| error.raw_os_error()));
             assert_eq!(
                 found, expected,

@@ -40,8 +40,9 @@ pub async fn open(
 ) -> Option<(Socket, Result<Opening>)> {
     let mut socket = Socket::Tcp(tcp);
     let any_acceptor = nodes.any_acceptor();
-    let encryption =
-        (any_acceptor.as_ref()).map_or(Encryption::Unavailable, |_| Encryption::Offered);
+    let encryption = any_acceptor
+        .as_ref()
+        .map_or(Encryption::Unavailable, |_| Encryption::Offered);
     let first = startup::open(&mut socket, input, encryption).await;
     let (mut socket, opened, node) = match (first, socket) {
         (Ok(Opened::Tls), Socket::Tcp(tcp)) => {

@@ -117,7 +117,11 @@ fn is_visible(scope: &Scope, name: &Name) -> bool {
     let (oid, Reverse(at)) = (name.table_oid, name.named_at);
     at >= scope.args.since
         && scope.snapshot.may_see(oid, at)
-        && (scope.snapshot.unmarked.as_ref()).is_none_or(|own| own.contains(&oid))
+        && scope
+            .snapshot
+            .unmarked
+            .as_ref()
+            .is_none_or(|own| own.contains(&oid))
 }
 
 /// The rows of the names that exist: all, or those whose identity or node is in `keys`.

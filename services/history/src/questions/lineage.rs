@@ -198,7 +198,8 @@ impl<'a> Search<'a> {
                 action,
                 ..
             } = *edge(*number);
-            (self.level).follows((at, transaction_id, action), node.arrivals, node.window)
+            self.level
+                .follows((at, transaction_id, action), node.arrivals, node.window)
         });
         candidates.into_iter().map(|(number, _)| number).collect()
     }

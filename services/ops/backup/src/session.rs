@@ -71,7 +71,8 @@ impl<'a> Session<'a> {
     /// Runs a step. Every step may be repeated, even if its outcome is unknown.
     pub async fn run(&mut self, step: Step, params: &[&(dyn ToSql + Sync)]) -> Result<Row, Stop> {
         let mut rows = self.repeat(step, step.text(), params).await?;
-        (rows.pop()).ok_or_else(|| Failure::new("the node has sent no row").into())
+        rows.pop()
+            .ok_or_else(|| Failure::new("the node has sent no row").into())
     }
 
     /// Runs a query of the system's tables.

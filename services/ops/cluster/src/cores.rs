@@ -26,5 +26,7 @@ pub fn set(spec: &ClusterSpec, cores: u32) -> Result<()> {
         };
         files.push((node, with_settings(&text, &config, &["cores"])));
     }
-    (files.iter()).try_for_each(|(node, text)| replace_file(&spec.config_path(*node), text))
+    files
+        .iter()
+        .try_for_each(|(node, text)| replace_file(&spec.config_path(*node), text))
 }

@@ -59,7 +59,9 @@ pub fn set(spec: &ClusterSpec, allow: bool) -> Result<()> {
     if !allow {
         close_directory(spec);
     }
-    (files.iter()).try_for_each(|(node, text)| replace_file(&spec.config_path(*node), text))
+    files
+        .iter()
+        .try_for_each(|(node, text)| replace_file(&spec.config_path(*node), text))
 }
 
 /// Warns about an open cluster, unless this command has asked for one.

@@ -125,7 +125,9 @@ fn existing(mut spec: ClusterSpec, options: &UpOptions) -> Result<ClusterSpec> {
     security::renew_if_due(&spec)?;
     options.cores.map_or(Ok(()), |n| cores::set(&spec, n))?;
     zones::set(&spec, &spec.ids(), &options.zones)?;
-    (options.allow_local_users).map_or(Ok(()), |allow| local_users::set(&spec, allow))?;
+    options
+        .allow_local_users
+        .map_or(Ok(()), |allow| local_users::set(&spec, allow))?;
     if spec.demo {
         // Whoever goes on with what a demo left wants to keep it.
         spec.demo = false;
@@ -167,7 +169,9 @@ async fn create(options: &UpOptions) -> Result<ClusterSpec> {
     let set_cores = |()| options.cores.map_or(Ok(()), |n| cores::set(&spec, n));
     let set_users = |()| {
         local_users::close_directory(&spec);
-        (options.allow_local_users).map_or(Ok(()), |allow| local_users::set(&spec, allow))
+        options
+            .allow_local_users
+            .map_or(Ok(()), |allow| local_users::set(&spec, allow))
     };
     spec.save()
         .and_then(set_cores)

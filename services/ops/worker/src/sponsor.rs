@@ -17,7 +17,10 @@ pub async fn sponsor_tasks(client: &Client) -> Infallible {
     }
     let (mut sponsor, mut has_failed) = (Sponsor::default(), false);
     loop {
-        let addresses: Vec<SocketAddr> = (client.topology().nodes.iter())
+        let addresses: Vec<SocketAddr> = client
+            .topology()
+            .nodes
+            .iter()
             .filter_map(|node| node.address.parse::<SocketAddr>().ok())
             .filter(|address| address.ip().is_loopback())
             .collect();

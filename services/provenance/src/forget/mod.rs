@@ -142,7 +142,7 @@ async fn erase(
     let failures = report.backups.iter().filter_map(|own| own.error.clone());
     report.obstacles.extend(failures);
     let again = remaining(session, request).await?;
-    (report.obstacles).extend(
+    report.obstacles.extend(
         again
             .iter()
             .map(|found| format!("{found}, written during the erasure")),

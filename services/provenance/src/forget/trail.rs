@@ -126,7 +126,8 @@ impl Marks {
         let key: Image = serde_json::from_str(&event.key).unwrap_or_default();
         let table = self.table(event.oid);
         let is_kept = |name| table.map_or(key.contains_key(name), |own| own.kept.contains(name));
-        (image.iter())
+        image
+            .iter()
             .filter(|&(name, value)| !value.is_null() && !is_kept(name))
             .map(|(name, value)| format!("{} {} {name} {value}", event.transaction, event.oid))
             .collect()
@@ -199,7 +200,9 @@ impl Trail {
         });
         if !is_known {
             of_row.push(self.arrivals.len());
-            let inserted = (origin.is_none()).then(|| self.marks.values(event, &version.image));
+            let inserted = origin
+                .is_none()
+                .then(|| self.marks.values(event, &version.image));
             self.arrivals.push(Arrival {
                 version,
                 oid: event.oid,

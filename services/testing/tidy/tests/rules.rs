@@ -10,7 +10,8 @@ const FUNCTION_LINES_MAX: usize = 120;
 
 /// Lines of `allow.txt`: `path[:function]  reason`.
 fn allowed() -> BTreeMap<String, String> {
-    let text = std::fs::read_to_string(root().join("services/testing/tidy/allow.txt")).expect("allow.txt");
+    let text =
+        std::fs::read_to_string(root().join("services/testing/tidy/allow.txt")).expect("allow.txt");
     let mut entries = BTreeMap::new();
     for line in text
         .lines()

@@ -74,7 +74,8 @@ impl<'a> BranchStore<'a> {
             }
         } else if self.has_read {
             let (key, slot) = self.branch.marker(self.home);
-            (self.branch).check_marker(self.trunk.get(&key, slot)?.as_deref())?;
+            self.branch
+                .check_marker(self.trunk.get(&key, slot)?.as_deref())?;
         }
         Ok(())
     }

@@ -33,7 +33,10 @@ impl BranchStore<'_> {
         };
         Ok(NewKey {
             key: lane.key(&new.key).into(),
-            end: (new.end.as_ref()).map(|end| lane.range(&new.key, end).1.into()),
+            end: new
+                .end
+                .as_ref()
+                .map(|end| lane.range(&new.key, end).1.into()),
             slot: new.slot,
         })
     }

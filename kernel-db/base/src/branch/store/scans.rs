@@ -155,7 +155,9 @@ impl Pushdown for BranchStore<'_> {
     }
 
     fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)> {
-        (self.trunk.pushdown()).map_or_else(Vec::new, |scans| scans.replicas(slot))
+        self.trunk
+            .pushdown()
+            .map_or_else(Vec::new, |scans| scans.replicas(slot))
     }
 
     fn await_replicas(&mut self, rows: u64) {
@@ -165,7 +167,9 @@ impl Pushdown for BranchStore<'_> {
     }
 
     fn quota(&mut self) -> Arc<Quota> {
-        (self.trunk.pushdown()).map_or_else(|| Arc::new(Quota::new(0)), Pushdown::quota)
+        self.trunk
+            .pushdown()
+            .map_or_else(|| Arc::new(Quota::new(0)), Pushdown::quota)
     }
 
     fn enter_branch(&mut self, _: Branch) {}

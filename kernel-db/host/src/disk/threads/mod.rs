@@ -195,7 +195,9 @@ impl Threads {
             let queue = writer.queue.as_ref()?;
             self.state.postponed.move_to(queue);
             for job in jobs.into_iter().chain(waiting) {
-                (self.state.unwritten).fetch_add(job.has_data().into(), Ordering::AcqRel);
+                self.state
+                    .unwritten
+                    .fetch_add(job.has_data().into(), Ordering::AcqRel);
                 // The receiver goes away only after it has reported a fatal error, which ends the process.
                 let _ = queue.send((self.index, job));
             }

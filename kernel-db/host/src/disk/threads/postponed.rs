@@ -38,7 +38,9 @@ impl Threads {
     pub fn postpone(&self, jobs: Vec<WriteJob>) {
         for job in &jobs {
             *self.queued.borrow_mut().entry(job.group).or_default() += 1;
-            (self.state.unwritten).fetch_add(job.has_data().into(), Ordering::AcqRel);
+            self.state
+                .unwritten
+                .fetch_add(job.has_data().into(), Ordering::AcqRel);
         }
         let jobs = jobs.into_iter().map(|job| (self.index, job));
         self.state.postponed.lock().extend(jobs);

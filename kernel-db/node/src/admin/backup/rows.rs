@@ -81,7 +81,9 @@ impl Backups {
             Some(node) => {
                 let body = call::Body::BackupScan(request);
                 let (_, response) =
-                    (self.cluster.peers).call_leader(Some(group), node, body, OnLoss::Retry);
+                    self.cluster
+                        .peers
+                        .call_leader(Some(group), node, body, OnLoss::Retry);
                 response.await.unwrap_or_else(|_| Err(gone()))
             }
         };

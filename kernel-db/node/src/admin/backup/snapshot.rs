@@ -102,18 +102,28 @@ impl Backups {
 
     /// Followers hold the history too, because they may become leaders.
     pub async fn hold_history(&self, ts: u64) {
-        (self.cluster.event_loop.loops().node.holds).renew(ts, std::time::Instant::now());
+        self.cluster
+            .event_loop
+            .loops()
+            .node
+            .holds
+            .renew(ts, std::time::Instant::now());
         self.spread_hold(call::Body::HoldHistory(ts)).await;
     }
 
     /// A purge waits for every hold, so a backup does not leave its own to expire.
     pub async fn release_history(&self, ts: u64) {
-        (self.cluster.event_loop.loops().node.holds).release(ts, std::time::Instant::now());
+        self.cluster
+            .event_loop
+            .loops()
+            .node
+            .holds
+            .release(ts, std::time::Instant::now());
         self.spread_hold(call::Body::ReleaseHistory(ts)).await;
     }
 
     async fn spread_hold(&self, change: call::Body) {
-        let hold = |node| (self.cluster.peers).call(node, change.clone(), OnLoss::Retry);
+        let hold = |node| self.cluster.peers.call(node, change.clone(), OnLoss::Retry);
         let others = join_all(self.cluster.peers.nodes().into_iter().map(hold));
         // A read of history that is gone fails, so a lost hold cannot spoil a backup.
         let _ = tokio::time::timeout(HOLD_TIMEOUT, others).await;

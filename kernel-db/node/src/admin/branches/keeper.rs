@@ -112,7 +112,7 @@ impl BranchJobs {
                 .iter()
                 .map(|own| self.delete_delta(own.branch, own.expires_us < due_us));
             let deleted = Vec::from_iter(try_join_all(deleted).await?.into_iter().flatten());
-            let freed = (self.schema.branches).transact(
+            let freed = self.schema.branches.transact(
                 (Reach::Registry, deadline()),
                 move |store, mut budget| {
                     budget.leave_event_loop()?;

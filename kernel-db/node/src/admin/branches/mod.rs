@@ -76,7 +76,9 @@ impl BranchJobs {
             return Ok(self.register(new.record, None, deadline).await?.stamp);
         }
         let snapshot = new.snapshot.as_deref();
-        let kept = (self.snapshots).change_kept(deadline, |list, _| announce(list, id, snapshot));
+        let kept = self
+            .snapshots
+            .change_kept(deadline, |list, _| announce(list, id, snapshot));
         let kept = Some(kept.await?).filter(|kept| kept.stamp.is_some());
         let registered = self.register(new.record, kept, deadline).await;
         let is_own = |kept: &Kept| kept.is_branch && kept.id == id;
@@ -128,7 +130,9 @@ impl BranchJobs {
             (record.branch.stamp, record.branch.partitions) = (stamp, partitions);
             record.schema_version = then.version;
             let new = record.clone();
-            let inserted = (self.schema.branches)
+            let inserted = self
+                .schema
+                .branches
                 .transact((Reach::Registry, deadline), move |store, _| {
                     insert(new.clone(), &catalog, store)
                 });

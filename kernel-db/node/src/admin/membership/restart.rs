@@ -56,7 +56,9 @@ impl Membership {
             false => admin::Work::Restart(true),
         });
         let response =
-            (self.cluster.peers).call(node, call::Body::Admin(Admin { work }), OnLoss::Unknown);
+            self.cluster
+                .peers
+                .call(node, call::Body::Admin(Admin { work }), OnLoss::Unknown);
         match tokio::time::timeout(RESPONSE_TIMEOUT, response).await {
             Ok(Ok(Ok(answer::Body::Reply(_)))) => Ok(()),
             Ok(Ok(Err(error))) if error.sqlstate() != sqlstate::TRANSACTION_RESOLUTION_UNKNOWN => {

@@ -278,7 +278,10 @@ impl Driver {
     async fn round(&self, indexes: &[u64]) -> Result<Option<u64>> {
         let topology = self.purges.membership.read_topology().await?;
         let nodes: Vec<u64> = topology.nodes.iter().map(|node| node.id).collect();
-        (self.report.borrow_mut().nodes).retain(|row| nodes.contains(&row.node));
+        self.report
+            .borrow_mut()
+            .nodes
+            .retain(|row| nodes.contains(&row.node));
         let request = Request::Rewrite(Goal {
             indexes: indexes.to_vec(),
             topology: topology.version,

@@ -66,7 +66,9 @@ impl NamedSnapshots {
                 .hint("set history_window_s above 0 in the nodes' configuration"));
         }
         let catalog = self.schema.catalog();
-        (catalog.unfinished_restore()).map_or(Ok(()), |restore| Err(restore.unfinished_error()))
+        catalog
+            .unfinished_restore()
+            .map_or(Ok(()), |restore| Err(restore.unfinished_error()))
     }
 
     /// Returns the stamp.

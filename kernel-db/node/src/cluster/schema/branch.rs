@@ -64,9 +64,11 @@ impl Schema {
         if !is_behind() {
             return Ok(());
         }
-        let read = (self.branches).transact((Reach::Registry, deadline), move |store, _| {
-            own_objects(branch, store)
-        });
+        let read = self
+            .branches
+            .transact((Reach::Registry, deadline), move |store, _| {
+                own_objects(branch, store)
+            });
         let objects = read.await?;
         if is_behind() {
             let next = own.shared.catalog(today, &objects, own.last.take());

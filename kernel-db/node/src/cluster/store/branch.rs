@@ -74,7 +74,9 @@ impl InBranch {
     fn written(&self, (from, to): (Vec<u8>, Vec<u8>), limit: usize) -> Result<Vec<Bytes>> {
         self.delta.refused.check(&from)?;
         let (scan, mut rows) = (Scan::forward(&from, &to, limit, None), Vec::new());
-        (self.delta.state).scan_as(scan, Reading::at(self.delta.ts, true), &mut rows)?;
+        self.delta
+            .state
+            .scan_as(scan, Reading::at(self.delta.ts, true), &mut rows)?;
         Ok(rows.iter().map(|(key, _)| trunk_key(key)).collect())
     }
 }

@@ -414,7 +414,10 @@ impl Store for ClusterStore {
 
     fn has(&self, property: Property<'_>) -> bool {
         match property {
-            Property::IsPast => (self.present.as_ref()).is_some_and(|present| !present.is_active),
+            Property::IsPast => self
+                .present
+                .as_ref()
+                .is_some_and(|present| !present.is_active),
             Property::Prefetches => self.ts != u64::MAX && self.has_remote_sources(),
             _ => property.default_for(self.kind()),
         }

@@ -71,7 +71,9 @@ impl ClusterStore {
     }
 
     pub(super) fn reads_moved_rows(&self) -> bool {
-        (self.present.as_ref()).is_some_and(|own| own.is_active && !own.moved.is_empty())
+        self.present
+            .as_ref()
+            .is_some_and(|own| own.is_active && !own.moved.is_empty())
     }
 
     /// Some if the present is read, and the key's table has another storage id today.

@@ -232,7 +232,9 @@ impl Pushdown for ClusterStore {
                 source: self.source(group)?,
                 slice: RunSlice {
                     scan: None,
-                    branch: (self.branch).map_or_else(Bytes::new, |own| own.encode_to_vec().into()),
+                    branch: self
+                        .branch
+                        .map_or_else(Bytes::new, |own| own.encode_to_vec().into()),
                     account: meter::current().map_or(0, |meter| meter.account()),
                     fragment: request.fragment.clone(),
                     output_bytes: output_bytes as u32,

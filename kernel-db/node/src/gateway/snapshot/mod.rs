@@ -92,7 +92,11 @@ impl Gateway {
         let has_no_history = !snapshot.is_past && self.config.history_window_s == 0;
         let job = ReadJob {
             read: Arc::clone(read),
-            catalog: (read.work.catalog.clone()).unwrap_or_else(|| self.schema.catalog()),
+            catalog: read
+                .work
+                .catalog
+                .clone()
+                .unwrap_or_else(|| self.schema.catalog()),
             system,
             unsent: Arc::clone(&self.peers.unsent),
             result_bytes_max: self.config.result_bytes_max,

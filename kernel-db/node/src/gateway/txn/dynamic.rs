@@ -161,7 +161,9 @@ impl Gateway {
         Outcome::hold(&mut done, &self.peers.unsent)?;
         dynamic.harmless.set(false);
         let ended = self.commit_open(open, record, &dynamic.bounds).await;
-        (dynamic.harmless).set(matches!(&ended, Err(e) if e.class() != Class::Unknown));
+        dynamic
+            .harmless
+            .set(matches!(&ended, Err(e) if e.class() != Class::Unknown));
         if let Ended::Repeated(stored) = ended? {
             return self.repeated(&stored);
         }
@@ -209,7 +211,11 @@ impl Gateway {
         let committed = self.schema.catalog();
         let (catalog, has_changed) = (open.catalog(&committed), open.state.schema.is_some());
         let mut found = Vec::new();
-        for table in (open.looked_up.iter()).filter_map(|oid| catalog.table_by_oid(*oid)) {
+        for table in open
+            .looked_up
+            .iter()
+            .filter_map(|oid| catalog.table_by_oid(*oid))
+        {
             let old = committed.table_by_id(table.id).filter(|_| has_changed);
             let first = old.map_or(0, |old| old.next_index_id);
             let own = table.indexes.iter().filter(|index| index.id >= first);

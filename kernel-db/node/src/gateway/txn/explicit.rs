@@ -121,7 +121,10 @@ impl Gateway {
             && mode.isolation == Isolation::Serializable
             && info.context().setting(REPORTS_READS).is_none()
         {
-            let marked = (self.schema.branches).mark_locks(of_branch.branch, bounds.end().into());
+            let marked = self
+                .schema
+                .branches
+                .mark_locks(of_branch.branch, bounds.end().into());
             Box::pin(marked).await?;
         }
         let system = match plan.reads_system() {
@@ -257,7 +260,8 @@ impl ExplicitTxn for GatewayTxn {
         let gateway = Rc::clone(&self.gateway);
         let connection = Rc::clone(&self.connection);
         let (cell, mode) = (Rc::clone(&self.state), self.mode.get());
-        (self.has_rows).set(self.has_rows.get() || statement.statement.columns.is_some());
+        self.has_rows
+            .set(self.has_rows.get() || statement.statement.columns.is_some());
         if connection.info.session.is_some()
             && let Ok(plan) = plan_of(&statement)
         {
@@ -291,7 +295,9 @@ impl ExplicitTxn for GatewayTxn {
                 .explicit_statement(&mut state, info, mode, submitted)
                 .await;
             let latency_us = Some(elapsed_us(began));
-            (gateway.counter).count_statement(info, (&plan, &params), latency_us, result.is_err());
+            gateway
+                .counter
+                .count_statement(info, (&plan, &params), latency_us, result.is_err());
             // It is over, although its flag lives on in the transaction: a cancel is for the next one.
             cancel.store(true, Ordering::Relaxed);
             *cell.borrow_mut() = (!state.is_broken()).then_some(state);

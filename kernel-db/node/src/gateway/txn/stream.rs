@@ -22,7 +22,8 @@ impl RowStream for Earning {
     fn send(&self, rows: Vec<Vec<Value>>) -> Result<bool> {
         let began = Instant::now();
         let wants_more = self.stream.send(rows)?;
-        (self.overtime).earn(Duration::from_micros(BATCH_BYTES) + began.elapsed());
+        self.overtime
+            .earn(Duration::from_micros(BATCH_BYTES) + began.elapsed());
         Ok(wants_more)
     }
 }

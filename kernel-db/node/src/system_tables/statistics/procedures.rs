@@ -43,7 +43,9 @@ pub(super) fn add(totals: &mut Totals, numbers: &[Value]) {
     totals.total_us += unsigned(total);
     totals.latencies.max_us = totals.latencies.max_us.max(unsigned(max));
     for [upper, count] in buckets.as_chunks().0 {
-        (totals.latencies).add_bucket(unsigned(upper), unsigned(count));
+        totals
+            .latencies
+            .add_bucket(unsigned(upper), unsigned(count));
     }
 }
 

@@ -44,7 +44,10 @@ impl ClusterStatus {
 
     /// The largest share of a reachable node's disk that the snapshots retain.
     pub async fn snapshot_disk_share(&self) -> f64 {
-        let totals = (self.snapshot_sizes().await).filter(|[ts, ..]| *ts == ALL_PINS);
+        let totals = self
+            .snapshot_sizes()
+            .await
+            .filter(|[ts, ..]| *ts == ALL_PINS);
         let shares = totals.map(|[_, disk, bytes]| bytes as f64 / disk.max(1) as f64);
         shares.fold(0.0, f64::max)
     }

@@ -110,7 +110,7 @@ impl<S: StateStore> Reader<'_, S> {
         let (mut found, mut distinct, mut visits) = (Vec::new(), BTreeSet::new(), 0);
         loop {
             let mut rows = Vec::new();
-            (self.store).scan(&from, &to, false, READ_ROWS, &mut rows)?;
+            self.store.scan(&from, &to, false, READ_ROWS, &mut rows)?;
             let is_last = rows.len() < READ_ROWS;
             for (key, row) in rows {
                 if distinct.len() >= keys_max || visits >= keys_max * VISITS_PER_KEY {
@@ -143,7 +143,7 @@ impl<S: StateStore> Reader<'_, S> {
                 break;
             };
             let (from, mut rows) = (from.max(range.from), Vec::new());
-            (self.store).scan(&from, &range.to, false, limit, &mut rows)?;
+            self.store.scan(&from, &range.to, false, limit, &mut rows)?;
             let (is_last, mut largest) = (rows.len() < limit, 1);
             for (key, row) in rows {
                 let next = after(&key);

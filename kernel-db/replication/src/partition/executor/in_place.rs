@@ -88,7 +88,9 @@ impl<S: StateStore> InPlace<'_, S> {
             return Err(Refusal::Changed);
         }
         reading.saw_uncommitted |=
-            (executor.changes).is_uncommitted(&span, executor.committed_ts, &open);
+            executor
+                .changes
+                .is_uncommitted(&span, executor.committed_ts, &open);
         Ok(())
     }
 }
@@ -157,8 +159,10 @@ impl<S: StateStore> LocalLeader for InPlace<'_, S> {
         ts: u64,
         large: LargeCommits,
     ) -> Option<(Arc<dyn StateSnapshot>, BusyTables)> {
-        let applied = (self.all_applied).filter(|_| ts <= self.executor.ceiling_committed)?;
-        let busy = (self.executor.doubt).settled_at(ts, applied, large)?;
+        let applied = self
+            .all_applied
+            .filter(|_| ts <= self.executor.ceiling_committed)?;
+        let busy = self.executor.doubt.settled_at(ts, applied, large)?;
         self.executor.clock.follow(ts);
         Some((Arc::clone(self.store) as _, busy))
     }

@@ -103,7 +103,8 @@ impl<S: StateStore> Executor<S> {
                 table,
             } => {
                 next.answer =
-                    (self.leases).claim(&mut self.locks, (holder, lease), table, now.mono_us);
+                    self.leases
+                        .claim(&mut self.locks, (holder, lease), table, now.mono_us);
             }
             LeaseAsk::Recalls {
                 holder,

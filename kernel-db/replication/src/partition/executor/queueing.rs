@@ -120,7 +120,9 @@ impl<S: StateStore> Executor<S> {
         }
         let is_blocked = |parked: &Parked| {
             let other = &parked.wait.want;
-            (other.spans()).any(|span| self.locks.blocks(asker.txn, &span, other.mode))
+            other
+                .spans()
+                .any(|span| self.locks.blocks(asker.txn, &span, other.mode))
         };
         let ahead = self.queues.ahead(asker.turn).filter(goes_first);
         let last = ahead.take_while(|parked| !is_blocked(parked)).last();
@@ -172,7 +174,9 @@ impl<S: StateStore> Executor<S> {
             self.queues.overtake(interrupt.ticket);
             return self.requeue_woken();
         }
-        let victim = (self.queues).remove(|parked| parked.turn.ticket == interrupt.ticket);
+        let victim = self
+            .queues
+            .remove(|parked| parked.turn.ticket == interrupt.ticket);
         self.refuse_all(victim, deadlock, out);
     }
 

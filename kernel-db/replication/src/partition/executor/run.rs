@@ -206,7 +206,8 @@ impl<S: StateStore> Executor<S> {
                 until_us,
                 line,
             } => {
-                (self.waits).park_for_change(request, spans, now.mono_us, until_us, line);
+                self.waits
+                    .park_for_change(request, spans, now.mono_us, until_us, line);
             }
         }
     }
@@ -247,9 +248,10 @@ impl<S: StateStore> Executor<S> {
     fn tell_changes(&mut self, config: &ReplicaConfig, now: Now) {
         let changes = self.overlay.changes();
         if config.injected.is(InjectedBug::LostWakeUp) {
-            (self.waits).changed(changes.take(1), now.mono_us, &mut self.queue);
+            self.waits
+                .changed(changes.take(1), now.mono_us, &mut self.queue);
         } else {
-            (self.waits).changed(changes, now.mono_us, &mut self.queue);
+            self.waits.changed(changes, now.mono_us, &mut self.queue);
         }
         self.overlay.forget_written();
         self.queue_woken_if_due();

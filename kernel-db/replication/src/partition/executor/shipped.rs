@@ -121,7 +121,7 @@ impl<S: StateStore> Leader for Serving<'_, S> {
         let executor = &mut *self.executor;
         let table = lock.table.map(|table| Span::key(table_lock_key(table)));
         let is_free = |span: &Span, mode| {
-            (executor.locks).is_free(lock.txn, span, mode)
+            executor.locks.is_free(lock.txn, span, mode)
                 && !executor.queues.has_waiter_for(span, mode)
         };
         if !is_free(lock.key, lock.mode)
@@ -136,7 +136,9 @@ impl<S: StateStore> Leader for Serving<'_, S> {
         executor.steps += 1;
         let table = table.map(|key| (key, LockMode::KeyShare));
         let spans = table.into_iter().chain([(lock.key.clone(), lock.mode)]);
-        (executor.locks).grant(lock.txn, lock.requester, spans, self.now.mono_us);
+        executor
+            .locks
+            .grant(lock.txn, lock.requester, spans, self.now.mono_us);
         Some((executor.term, executor.locks.epoch(lock.txn)))
     }
 

@@ -329,7 +329,9 @@ impl<S: StateStore> Executor<S> {
             self.partners.resolved(coordinator, ts);
         }
         if self.overlay.watched {
-            (self.overlay.written).extend(runs.iter().map(|run| run.span.clone()));
+            self.overlay
+                .written
+                .extend(runs.iter().map(|run| run.span.clone()));
         }
         self.staged_runs.add(runs);
         if last {
@@ -358,7 +360,9 @@ impl<S: StateStore> Executor<S> {
             let (start, end) = staged_range(txn, step.gone.last().or(from.as_ref()));
             let limit = next_rows(step.gone.len(), bytes + run_bytes);
             let mut staged = Vec::new();
-            (self.overlay.begin()).scan(Scan::forward(&start, &end, limit, None), &mut staged)?;
+            self.overlay
+                .begin()
+                .scan(Scan::forward(&start, &end, limit, None), &mut staged)?;
             let is_over = staged.len() < limit;
             for (at, row) in staged {
                 let may_be_run = takes_runs && is_chunk_key(&at);

@@ -97,7 +97,9 @@ impl<S: StateStore> Executor<S> {
         let mut session = None;
         if standing.stores_results() {
             // An older registration may have used the id, so this comes before the baseline.
-            let (key, seen) = (self.sessions).find(standing.session, progress.next, progress.asker);
+            let (key, seen) = self
+                .sessions
+                .find(standing.session, progress.next, progress.asker);
             match seen {
                 Seen::New => session = Some(key),
                 Seen::Done(stored) => {
@@ -208,7 +210,9 @@ impl<S: StateStore> Executor<S> {
     }
 
     fn is_unchanged(&mut self, id: u64) -> bool {
-        (self.waits.standing).is_unchanged(id, &mut self.overlay.begin())
+        self.waits
+            .standing
+            .is_unchanged(id, &mut self.overlay.begin())
     }
 
     fn end_standing(&mut self, id: u64, error: Error) {
@@ -229,7 +233,9 @@ impl<S: StateStore> Executor<S> {
         if line.is_some() || standing.credit_end.is_none() {
             self.waits.standing.unwatch(id);
             request.waited.us = 0;
-            return (self.waits).park_for_change(request, spans, now.mono_us, until_us, line);
+            return self
+                .waits
+                .park_for_change(request, spans, now.mono_us, until_us, line);
         }
         // A read undoes no change, so a baseline would rarely save it a run.
         let rows = if standing.txn.read_only() {

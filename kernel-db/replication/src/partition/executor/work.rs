@@ -199,7 +199,9 @@ impl<S: StateStore> Executor<S> {
 
     /// The transaction does not want any more what it waits for.
     fn end_waits(&mut self, txn: TxnId, out: &mut Vec<Output>) {
-        let left = (self.queues).remove(|parked| parked.wait.want.txn == Some(txn));
+        let left = self
+            .queues
+            .remove(|parked| parked.wait.want.txn == Some(txn));
         self.refuse_all(left, cancelled, out);
     }
 
@@ -261,7 +263,8 @@ impl<S: StateStore> Executor<S> {
 
     fn grant(&mut self, now: Now, asker: &Asker, spans: Vec<Span>, mode: LockMode) {
         let spans = spans.into_iter().map(|span| (span, mode));
-        (self.locks).grant(asker.txn, asker.requester, spans, now.mono_us);
+        self.locks
+            .grant(asker.txn, asker.requester, spans, now.mono_us);
     }
 
     pub(super) fn lock(

@@ -516,7 +516,8 @@ impl<S: StateStore> Overlay<S> {
                 Undo::Range { table, cut } => {
                     if self.watched {
                         let from = Bytes::copy_from_slice(&table.to_be_bytes());
-                        (self.written).push(Span::range(from, table_end(*table).into()));
+                        self.written
+                            .push(Span::range(from, table_end(*table).into()));
                     }
                     let rows = cut.drain(..).map(|(_, map)| map.rows.into_iter());
                     self.waste.extend(rows);

@@ -105,7 +105,8 @@ impl<S: StateStore> Overlay<S> {
         reading: Reading,
     ) -> Result<Option<Versioned>> {
         let mut next = Vec::new();
-        (self.store).scan_as(Scan::forward(key, &end, 1, None), reading, &mut next)?;
+        self.store
+            .scan_as(Scan::forward(key, &end, 1, None), reading, &mut next)?;
         let end = match next.pop() {
             Some((stored, row)) if stored[..] == *key => return Ok(Some(row)),
             Some((stored, _)) => stored.to_vec(),

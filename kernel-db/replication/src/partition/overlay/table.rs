@@ -513,7 +513,8 @@ impl Table {
             }
         }
         if let (Some(first), Some(last)) = (places.first(), places.last()) {
-            (self.complete).remove(&keys[first.clone()], &keys[last.clone()]);
+            self.complete
+                .remove(&keys[first.clone()], &keys[last.clone()]);
         }
         if let Some(evicted) = &mut self.evicted {
             evicted.add_all(places.into_iter().map(|place| &keys[place]));

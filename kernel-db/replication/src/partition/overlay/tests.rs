@@ -285,7 +285,9 @@ impl<S: StateStore> Bench<S> {
             .stamped
             .extend(resolved.map(|key| (key, ts - 5)));
         let patches = &mut Default::default();
-        let mut ops = (self.overlay).close_at(self.index, (ts, u64::MAX), &mut replaced, patches);
+        let mut ops = self
+            .overlay
+            .close_at(self.index, (ts, u64::MAX), &mut replaced, patches);
         self.overlay.join_split_values(&mut ops);
         assert!(self.overlay.batch_is_empty());
         let mut base = self.closed.clone();

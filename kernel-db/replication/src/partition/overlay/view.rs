@@ -367,7 +367,8 @@ impl<S: StateStore> Store for TxnView<'_, S> {
         let Purpose::Base(branch) = purpose else {
             return self.get(key, None);
         };
-        (self.overlay).base_row(key, (branch.stamp, self.accepts_heads), &mut self.searches)
+        self.overlay
+            .base_row(key, (branch.stamp, self.accepts_heads), &mut self.searches)
     }
 
     fn scan_for(

@@ -229,7 +229,9 @@ impl Buffer {
         let is_later = |written: &Written| written.noted >= older;
         let is_needless = |before: &mut Before| before.written.as_ref().is_some_and(is_later);
         for before in self.undo.extract_if(newer.., is_needless) {
-            self.undo_bytes -= (before.written).map_or(0, |written| size(&before.key, &written));
+            self.undo_bytes -= before
+                .written
+                .map_or(0, |written| size(&before.key, &written));
         }
     }
 
@@ -338,7 +340,10 @@ impl Buffer {
     /// The newest write of a key. Its `fresh` is not meaningful.
     pub fn get(&self, key: &[u8]) -> Result<Option<Written>> {
         // A load in key order asks only for keys above all that it has written.
-        let is_above = (self.rows.last_key_value()).is_none_or(|(last, _)| last[..] < *key);
+        let is_above = self
+            .rows
+            .last_key_value()
+            .is_none_or(|(last, _)| last[..] < *key);
         let found = if is_above { None } else { self.rows.get(key) };
         if found.is_some() || self.runs.is_empty() {
             return Ok(found.cloned());

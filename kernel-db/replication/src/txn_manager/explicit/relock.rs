@@ -58,7 +58,11 @@ impl Explicit {
                     Err(_) if self.holds.lost.get() => continue,
                     Err(_) => break,
                 };
-                let injected = (self.manager.config.injected).is(InjectedBug::RelockedUnchecked);
+                let injected = self
+                    .manager
+                    .config
+                    .injected
+                    .is(InjectedBug::RelockedUnchecked);
                 let is_same = |(need, got)| self.work.known.is_as_cached(need, got);
                 if (needs.iter().zip(&got).all(is_same) || injected)
                     && self.holds.schema_version.get() <= version

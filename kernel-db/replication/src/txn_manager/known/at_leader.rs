@@ -364,7 +364,9 @@ impl<'a> LeaderRows<'a> {
             if !row.skipped {
                 let key = keys[index].1.clone();
                 let before = self.held(&key);
-                let mode = (before.as_ref()).map_or(lock.mode, |held| held.mode().max(lock.mode));
+                let mode = before
+                    .as_ref()
+                    .map_or(lock.mode, |held| held.mode().max(lock.mode));
                 self.findings.keys.push(HeldKey {
                     key,
                     mode: mode.into(),

@@ -16,7 +16,9 @@ impl Known {
     pub fn has_relied_on_more_than_locks(&self) -> bool {
         matches!(self.view, View::Snapshot(_))
             || !self.points.is_empty()
-            || (self.at_leader).is_some_and(|run| run.has_unlocked_reads || run.has_row_ids)
+            || self
+                .at_leader
+                .is_some_and(|run| run.has_unlocked_reads || run.has_row_ids)
     }
 
     /// Requests for all row and range locks. None if the transaction has anything that they would not

@@ -75,7 +75,10 @@ fn request<B: Body>(
     if work.buffer.memory() + work.known.memory() > TRANSACTION_BYTES_MAX {
         return None;
     }
-    let is_left_out = (manager.config.injected).is(InjectedBug::ForwardedWithoutWrites);
+    let is_left_out = manager
+        .config
+        .injected
+        .is(InjectedBug::ForwardedWithoutWrites);
     let statement = ForwardedStatement {
         cache: work.known.excerpt(sender.group)?,
         body: job.body.encode_body()?,

@@ -21,7 +21,8 @@ impl Pages {
         self.schema_version = self.schema_version.max(Some(response.schema_version));
         for mut page in response.pages {
             if page.span.is_key() {
-                (self.rows).insert((page.group, page.span.from), page.values.pop());
+                self.rows
+                    .insert((page.group, page.span.from), page.values.pop());
             } else if page.keys.len() == page.values.len() {
                 self.ranges.push(page);
             } else {

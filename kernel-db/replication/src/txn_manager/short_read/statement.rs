@@ -129,7 +129,10 @@ impl Rows for OverlayRows<'_, '_> {
         if intent != Intent::Look {
             return self.unsuited();
         }
-        if let Some(row) = (self.known).row_under_lock(group, key, self.overlays.accepts_heads()) {
+        if let Some(row) = self
+            .known
+            .row_under_lock(group, key, self.overlays.accepts_heads())
+        {
             return Ok(row);
         }
         self.note(&[group], || Span::key(Bytes::copy_from_slice(key)));

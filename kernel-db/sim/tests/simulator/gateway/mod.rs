@@ -75,7 +75,10 @@ impl World {
             .clone_from(&self.clients.nodes);
         let topology = &self.moves.topology;
         let alone = |group: &u32| topology.voters(*group) == [node];
-        (gateway.env.only_voter).replace((1..=self.plan.all_groups()).filter(alone).collect());
+        gateway
+            .env
+            .only_voter
+            .replace((1..=self.plan.all_groups()).filter(alone).collect());
         gateway
     }
 

@@ -165,8 +165,9 @@ impl<'q> Node<'q> {
         let Operator::Project(input, exprs) = self.operator else {
             return self;
         };
-        let (early, others): (Vec<_>, _) =
-            (exprs.into_iter()).partition(|(place, _)| read.contains(place));
+        let (early, others): (Vec<_>, _) = exprs
+            .into_iter()
+            .partition(|(place, _)| read.contains(place));
         read.append(&mut places_of(early.iter().map(|(_, expr)| expr)));
         let input = input.computing_only(read, late);
         late.push(others);

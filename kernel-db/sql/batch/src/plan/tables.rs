@@ -244,7 +244,9 @@ impl Planner<'_, '_> {
         );
         // The lookups run on a copy of the step, and the results of subqueries are kept by their addresses.
         access.expressions(&mut |e| is_list &= !e.has_subquery());
-        (scan.step.each.iter())
+        scan.step
+            .each
+            .iter()
             .for_each(|each| each.expressions(&mut |e| is_list &= !e.has_subquery()));
         let has_path = is_list && !std::ptr::eq(access, scan.access) && scan.step.is_independent();
         if has_path && (sampled.is_none() || node.rows * LOOKUP_ROWS < rows) {

@@ -46,8 +46,9 @@ impl Planner<'_, '_> {
         let rows = branches.iter().map(|(own, _)| own.node.rows).sum();
         let columns = base..base + query.columns.len();
         for (at, place) in columns.clone().enumerate() {
-            let spreads =
-                (branches.iter()).map(|(own, all)| self.spread(&all[at..=at], own.node.rows));
+            let spreads = branches
+                .iter()
+                .map(|(own, all)| self.spread(&all[at..=at], own.node.rows));
             let distinct = spreads.map(|own| own.distinct).fold(1.0, f64::max);
             let rows = distinct.max(rows);
             self.spreads.insert(place, Spread { distinct, rows });

@@ -93,7 +93,10 @@ pub(super) fn isolating_errors(
     match f(batch, false) {
         Err(error) if error.sqlstate() == sqlstate::QUERY_CANCELED => Err(error),
         Err(_) if batch.rows == 1 => f(batch, true),
-        Err(_) => (batch.halves().iter()).try_for_each(|half| isolating_errors(half, f)),
+        Err(_) => batch
+            .halves()
+            .iter()
+            .try_for_each(|half| isolating_errors(half, f)),
         Ok(()) => Ok(()),
     }
 }

@@ -159,8 +159,11 @@ fn alter_role(change: &mut Change<'_>, spec: &RoleSpec, options: &[RoleOption]) 
 }
 
 fn set_attributes(change: &mut Change<'_>, role: &mut Role, options: &[RoleOption]) -> Result<()> {
-    let is_job_login =
-        (change.env.context.as_ref()).is_some_and(|own| own.setting(LOGIN_JOB).is_some());
+    let is_job_login = change
+        .env
+        .context
+        .as_ref()
+        .is_some_and(|own| own.setting(LOGIN_JOB).is_some());
     for (at, option) in options.iter().enumerate() {
         if options[..at].iter().any(|earlier| earlier.repeats(option)) {
             return Err(Error::syntax("conflicting or redundant options"));

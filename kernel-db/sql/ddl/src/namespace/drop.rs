@@ -30,7 +30,10 @@ pub(super) fn drop_targets(
         let mut targets = targets.iter();
         return targets.try_for_each(|target| {
             let found = find_target(change, target).and_then(|found| {
-                (found.as_function().cloned()).ok_or_else(|| no_function(target.name()))
+                found
+                    .as_function()
+                    .cloned()
+                    .ok_or_else(|| no_function(target.name()))
             });
             crate::function::drop_routine(change, found, if_exists, cascade)
         });

@@ -106,7 +106,9 @@ impl References {
             let is_function = |oid: &u32| matches!(catalog.object(*oid), Some(Object::Function(_)));
             let named = stored::renamed(catalog, catalog, text).1.into_iter();
             found.objects.extend(named.filter(|oid| !is_function(oid)));
-            (found.objects).extend(bind::view::objects_used(catalog, text).unwrap_or_default());
+            found
+                .objects
+                .extend(bind::view::objects_used(catalog, text).unwrap_or_default());
         }
         found
     }

@@ -49,7 +49,9 @@ impl Binder<'_> {
 
     /// The role whose privileges on relations count.
     pub(super) fn reader(&self) -> u32 {
-        (self.authority.reader).unwrap_or_else(|| self.catalog.current_role())
+        self.authority
+            .reader
+            .unwrap_or_else(|| self.catalog.current_role())
     }
 
     /// 42501 unless `role` holds one of the privileges on an object that the text names.

@@ -124,7 +124,9 @@ impl Binder<'_> {
         if let Some(literals) = &mut self.literals
             && !self.authority.is_stored
         {
-            (literals.untyped).insert(text.as_ptr().addr(), (Arc::clone(&text), at));
+            literals
+                .untyped
+                .insert(text.as_ptr().addr(), (Arc::clone(&text), at));
         }
         Value::Text(text)
     }

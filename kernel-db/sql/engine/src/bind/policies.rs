@@ -69,7 +69,9 @@ pub(super) fn key_conditions(step: &Step) -> Vec<Expr> {
     conditions.retain(|own| {
         matches!(own, Expr::Compare { .. }) && !own.has_subquery() && !own.is_volatile()
     });
-    (conditions.iter_mut()).for_each(|own| shift(own, step.offset));
+    conditions
+        .iter_mut()
+        .for_each(|own| shift(own, step.offset));
     conditions
 }
 

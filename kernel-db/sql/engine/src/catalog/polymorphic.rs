@@ -60,7 +60,11 @@ impl FunctionDef {
     }
 
     pub(crate) fn instance(&self, binding: Binding, catalog: &Catalog) -> Result<Arc<Self>> {
-        let mut all = (self.instances.0.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut all = self
+            .instances
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = all.iter().find(|def| def.binding == Some(binding)) {
             return Ok(Arc::clone(found));
         }

@@ -171,7 +171,9 @@ fn lock_for_transaction(
         WaitPolicy::SkipLocked
     };
     let mode = mode(shared);
-    let granted = (ctx.store).lock_advisory(&key.key, key.slot, RowLock { mode, wait })?;
+    let granted = ctx
+        .store
+        .lock_advisory(&key.key, key.slot, RowLock { mode, wait })?;
     if granted {
         held.insert_mut(key.key.into());
     }

@@ -63,7 +63,9 @@ fn refresh_statistics(explain: &Explain, ctx: &mut ExecCtx<'_>) -> Result<()> {
         }
         _ => {}
     }
-    (tables.iter()).try_for_each(|table| batches()?.refresh_statistics(table, ctx))
+    tables
+        .iter()
+        .try_for_each(|table| batches()?.refresh_statistics(table, ctx))
 }
 
 /// Runs a plan, and counts its rows if the statement is being analysed.

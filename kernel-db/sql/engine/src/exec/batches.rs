@@ -124,7 +124,10 @@ impl ExecCtx<'_> {
     }
 
     fn steps_with_lookups(&mut self, lookup_steps: u32) -> u64 {
-        let lookups = (self.store.pushdown()).map_or(0, |own| own.quota().remote_lookups());
+        let lookups = self
+            .store
+            .pushdown()
+            .map_or(0, |own| own.quota().remote_lookups());
         self.env.budget.used() + lookups * u64::from(lookup_steps)
     }
 

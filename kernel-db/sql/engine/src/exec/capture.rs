@@ -181,7 +181,8 @@ impl Pending {
             store(&self.writes.swap_remove(index), self.transaction, ctx)?;
         }
         let index = found.unwrap_or_else(|| {
-            (self.writes).push(Draft::new(partition, self.transaction, ctx));
+            self.writes
+                .push(Draft::new(partition, self.transaction, ctx));
             self.writes.len() - 1
         });
         self.writes[index].add(table, kind, rows)
@@ -210,7 +211,9 @@ impl Pending {
             }
         }
         let transaction = self.transaction;
-        let draft = (self.reads).get_or_insert_with(|| Draft::new(0, transaction, ctx));
+        let draft = self
+            .reads
+            .get_or_insert_with(|| Draft::new(0, transaction, ctx));
         let start = draft.body.len();
         draft.add(table, EventKind::Read, &[row])?;
         if may_repeat && !self.joined.insert(xxh3_64(&draft.body[start..])) {
@@ -238,7 +241,8 @@ fn store(draft: &Draft, transaction: u64, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let id = (transaction, ctx.state.captured.records);
     // Partition p owns the slot p.
     let slot = draft.partition as Slot;
-    (ctx.store).journal_writes(draft.entry(), id, slot, draft.is_essential)
+    ctx.store
+        .journal_writes(draft.entry(), id, slot, draft.is_essential)
 }
 
 /// Records the insertion, update or deletion of a row.

@@ -71,7 +71,8 @@ impl Deferred {
 
     /// True if a check must run before the transaction commits.
     pub fn has_checks(&self) -> bool {
-        (self.0.as_ref())
+        self.0
+            .as_ref()
             .is_some_and(|state| !state.pending.is_empty() || !state.duplicates.is_empty())
     }
 

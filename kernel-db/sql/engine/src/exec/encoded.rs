@@ -61,7 +61,9 @@ impl Packed {
 
     fn into_strings(self) -> impl Iterator<Item = Bytes> {
         let (data, mut start) = (Bytes::from(self.data.into_boxed_slice()), 0);
-        (self.ends.into_iter()).map(move |end| data.slice(replace(&mut start, end)..end))
+        self.ends
+            .into_iter()
+            .map(move |end| data.slice(replace(&mut start, end)..end))
     }
 }
 

@@ -432,7 +432,10 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
             Returned::One(Value::Null)
         });
     }
-    if (compiled.as_ref()).is_ok_and(|made| call.computes(made.partition_param())) {
+    if compiled
+        .as_ref()
+        .is_ok_and(|made| call.computes(made.partition_param()))
+    {
         ctx.leave_partition()?;
     }
     enter(def, compiled, args.into_vec(), ctx)
@@ -532,7 +535,8 @@ pub(super) fn within<'c, T>(
         .is_some_and(|set| set.has("lock_timeout"));
     let call = || {
         if sets_lock_timeout {
-            (ctx.env.budget)
+            ctx.env
+                .budget
                 .follow_lock_timeout(ctx.env.context.as_deref(), ctx.store.kind().takes_locks())?;
         }
         body(ctx)
@@ -543,7 +547,9 @@ pub(super) fn within<'c, T>(
     if let Some(overridden) = overridden {
         overridden.leave(&mut ctx.env.context);
         if sets_lock_timeout {
-            (ctx.env.budget).restore_lock_timeout(ctx.env.context.as_deref());
+            ctx.env
+                .budget
+                .restore_lock_timeout(ctx.env.context.as_deref());
         }
     }
     if let Some(outer) = outer_definer {

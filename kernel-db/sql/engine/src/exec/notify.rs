@@ -90,7 +90,7 @@ pub fn send(args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
     ];
     let key = order.map(u64::to_be_bytes);
     let space = kernel_base::branch::Space::Notifications;
-    (ctx.store).write_note(space, key.as_flattened(), encoded)?;
+    ctx.store.write_note(space, key.as_flattened(), encoded)?;
     Ok(Value::text(""))
 }
 

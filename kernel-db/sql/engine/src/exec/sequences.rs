@@ -82,7 +82,7 @@ fn initial(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
 /// PostgreSQL's `last_value` and `is_called`.
 pub fn position(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
     require_reach(false, ctx)?;
-    let row = (ctx.store).get_for(
+    let row = ctx.store.get_for(
         Purpose::Counter,
         &sequence_key(sequence.id),
         Some(SEQUENCE_SLOT),
@@ -203,7 +203,8 @@ pub fn last_value(ctx: &ExecCtx<'_>) -> Result<Value> {
 /// After a rollback to a savepoint: no value is given twice within a transaction.
 pub(super) fn restore(ctx: &mut ExecCtx<'_>) -> Result<()> {
     for entry in ctx.sequences.all.iter() {
-        (ctx.store).set_position(&entry.key, SEQUENCE_SLOT, entry.position)?;
+        ctx.store
+            .set_position(&entry.key, SEQUENCE_SLOT, entry.position)?;
     }
     Ok(())
 }

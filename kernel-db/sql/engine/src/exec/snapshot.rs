@@ -128,7 +128,10 @@ impl<'c> ExecCtx<'c> {
 
     /// The tables whose writes the running statement's snapshot records.
     pub(super) fn snapshot_tables(&mut self) -> Result<&mut Tables> {
-        let own = (self.snapshots.view).and_then(|view| self.snapshots.open.get_mut(view));
+        let own = self
+            .snapshots
+            .view
+            .and_then(|view| self.snapshots.open.get_mut(view));
         let own = own.ok_or_else(|| Error::internal("a statement has no snapshot"))?;
         Ok(&mut own.tables)
     }

@@ -35,7 +35,8 @@ pub fn run(
     let ctx = &mut ExecCtx::new(store, env, &catalog, None);
     let ((from, to), mut first) = (keys::range_of(table.id, Some(index.id)), Vec::new());
     for group in groups {
-        (ctx.store).scan(Scan::forward(&from, &to, 1, slot_in(*group)), &mut first)?;
+        ctx.store
+            .scan(Scan::forward(&from, &to, 1, slot_in(*group)), &mut first)?;
     }
     let Some(mut sorter) = Sorter::new(ctx)?.filter(|_| first.is_empty()) else {
         return Ok(false);

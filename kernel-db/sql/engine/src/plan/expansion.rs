@@ -73,7 +73,8 @@ pub(super) fn links(table: &Step, view: &Step, conditions: &[Expr]) -> Vec<(usiz
         is_own
     };
     // A view that is narrowed by another column may have far fewer rows than the table.
-    let is_narrowed = (columns.iter())
+    let is_narrowed = columns
+        .iter()
         .any(|(place, _)| fixed.contains(place) && links.iter().all(|own| own.0 != *place));
     let drives = has_key
         && !is_narrowed

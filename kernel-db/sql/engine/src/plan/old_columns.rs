@@ -36,7 +36,9 @@ impl RowRules {
         self.needs_whole_rows()
             || table.primary_key.contains(&column)
             || table.captures_value_of(CaptureLevel::WriteData, column)
-            || (table.all_indexes()).any(|index| self.index_inputs(index).contains(&column))
+            || table
+                .all_indexes()
+                .any(|index| self.index_inputs(index).contains(&column))
     }
 
     /// The same for an update with these assignments.

@@ -15,7 +15,10 @@ use crate::variants::Decisive;
 /// The indexes in which every row has an entry that may be in another partition. The executor
 /// leaves the row's partition by itself when a row enters a partial one.
 fn scattered_indexes(table: &Table) -> impl Iterator<Item = &Index> {
-    (table.indexes.iter()).filter(|index| table.is_global(index) && index.predicate.is_none())
+    table
+        .indexes
+        .iter()
+        .filter(|index| table.is_global(index) && index.predicate.is_none())
 }
 
 fn table_is_scattered(table: &Table) -> bool {

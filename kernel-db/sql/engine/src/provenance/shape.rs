@@ -213,6 +213,7 @@ impl Decoder {
 
     /// The key of an image without data.
     pub fn key(&self, image: &Bytes) -> Result<Value> {
-        (self.key_alone).object(&codec::row::decode(image, &self.key_types)?)
+        self.key_alone
+            .object(&codec::row::decode(image, &self.key_types)?)
     }
 }

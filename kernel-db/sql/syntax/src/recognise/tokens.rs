@@ -57,8 +57,9 @@ pub(super) fn scan(text: &str, limit: usize) -> Option<Vec<Token>> {
         }
         let (rest, gap) = (&text[at..], &text[last_end..at]);
         let (class, length) = first(rest)?;
-        let follows_string =
-            (tokens.last()).is_some_and(|last| matches!(last.class, Class::String | Class::Bits));
+        let follows_string = tokens
+            .last()
+            .is_some_and(|last| matches!(last.class, Class::String | Class::Bits));
         let continues =
             follows_string && rest.starts_with('\'') && gap.contains('\n') && !gap.contains("/*");
         if !continues {

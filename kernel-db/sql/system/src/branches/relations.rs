@@ -253,7 +253,11 @@ fn notifications(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Resu
         .context
         .as_ref()
         .map_or(0, |context| context.database_id);
-    let bounds = (opened.record.branch.services_lane()).bounds(Space::Notifications, None);
+    let bounds = opened
+        .record
+        .branch
+        .services_lane()
+        .bounds(Space::Notifications, None);
     let mut rows = Vec::new();
     for (_, note) in Pages::new(bounds, HOME).collect(&mut *opened.store)? {
         let sent = Notification::from_bytes(&note)?;

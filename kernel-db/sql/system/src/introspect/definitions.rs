@@ -15,7 +15,11 @@ fn list(items: impl Iterator<Item = String>) -> String {
 }
 
 fn column_list(table: &Table, numbers: &[u16]) -> String {
-    list((numbers.iter()).map(|number| quoted_identifier(column_name(table, *number))))
+    list(
+        numbers
+            .iter()
+            .map(|number| quoted_identifier(column_name(table, *number))),
+    )
 }
 
 pub(super) fn table_name(catalog: &Catalog, table: &Table) -> String {

@@ -146,7 +146,10 @@ fn on_column(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     ) {
         (Some(class), Value::Text(name)) => column_number(class, name).map(|_| Some(class))?,
         (class, number) => class.filter(|class| {
-            (class.columns().iter()).any(|(own, _)| u32::from(*own) == oid_of(number))
+            class
+                .columns()
+                .iter()
+                .any(|(own, _)| u32::from(*own) == oid_of(number))
         }),
     };
     let held = class.map(|own| inquiry.held_on(catalog_of(ctx), own));

@@ -22,7 +22,8 @@ pub(super) fn call(lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Res
     };
     if let Some(class) = args.first() {
         let sequence = named(class, ctx)?;
-        (ctx.catalog()).require_of(ctx.role(), sequence.secured(), needed)?;
+        ctx.catalog()
+            .require_of(ctx.role(), sequence.secured(), needed)?;
     }
     Ok(match lookup {
         Lookup::LastVal => sequences::last_value(ctx)?,

@@ -55,7 +55,9 @@ fn events(catalog: &Catalog, args: &[Value], only: Option<i64>) -> i32 {
     columns.retain(|(number, _)| only.is_none_or(|only| only == i64::from(*number)));
     let accepts = |event| {
         with_triggers && view.has_instead_trigger(event)
-            || (columns.iter()).any(|(_, own)| binds(&catalog, class, event, &own.name))
+            || columns
+                .iter()
+                .any(|(_, own)| binds(&catalog, class, event, &own.name))
     };
     UPDATE * i32::from(accepts(TriggerEvent::Update))
         + INSERT * i32::from(accepts(TriggerEvent::Insert))

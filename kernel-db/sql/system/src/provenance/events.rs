@@ -198,7 +198,11 @@ impl Events {
         after: u64,
     ) -> Result<()> {
         let (origin, mut rest) = Origin::take(&record.body).ok_or_else(damaged)?;
-        if (self.database.as_ref()).is_some_and(|own| own != origin.database) {
+        if self
+            .database
+            .as_ref()
+            .is_some_and(|own| own != origin.database)
+        {
             return Ok(());
         }
         let procedure = match origin.procedure {

@@ -95,7 +95,9 @@ impl History {
                 }
             }
         }
-        (history.records).sort_by_key(|found| (found.at, found.partition));
+        history
+            .records
+            .sort_by_key(|found| (found.at, found.partition));
         Ok(history)
     }
 

@@ -130,7 +130,9 @@ impl Store for Sandbox<'_> {
                 None => {}
             }
             stored.retain(|(key, _)| !self.written.contains_key(key));
-            let own = (self.written).range::<[u8], _>((Included(&low[..]), Excluded(&high[..])));
+            let own = self
+                .written
+                .range::<[u8], _>((Included(&low[..]), Excluded(&high[..])));
             let own = own.filter_map(|(key, row)| Some((key.clone(), row.clone()?)));
             match scan.reverse {
                 true => stored.extend(own.rev().take(scan.limit)),

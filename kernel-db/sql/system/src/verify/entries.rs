@@ -39,7 +39,9 @@ impl Check<'_, '_> {
         batch: &[(Bytes, Bytes)],
     ) -> Result<()> {
         self.report.entries += batch.len() as u64;
-        let rows = (batch.iter()).filter_map(|(key, value)| self.row_key(key, value));
+        let rows = batch
+            .iter()
+            .filter_map(|(key, value)| self.row_key(key, value));
         let rows: Vec<_> = rows.collect();
         self.ctx.store.announce(Purpose::Look, &rows, &[])?;
         let stray = |key: &[u8], what: &str| {

@@ -124,7 +124,9 @@ pub fn step(
     };
     let catalog = in_database_of(catalog, object);
     let mut report = Report::default();
-    let resumed = (object.as_table()).and_then(|table| Cursor::decode(table, cursor));
+    let resumed = object
+        .as_table()
+        .and_then(|table| Cursor::decode(table, cursor));
     if resumed.is_none() {
         report.restarted = !cursor.is_empty();
         report.problems = definitions::problems(&catalog, object)?;

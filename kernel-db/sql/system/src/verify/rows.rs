@@ -31,7 +31,9 @@ fn rivals<'e>(entry: &'e Entry, end: &'e [u8]) -> Scan<'e> {
 impl Check<'_, '_> {
     pub(super) fn verify_rows(&mut self, partition: u32, batch: &[(Bytes, Bytes)]) -> Result<()> {
         self.report.rows += batch.len() as u64;
-        let decoded = (batch.iter()).filter_map(|(key, row)| self.decode(partition, key, row));
+        let decoded = batch
+            .iter()
+            .filter_map(|(key, row)| self.decode(partition, key, row));
         let rows: Vec<Vec<Value>> = decoded.collect();
         for index in self.indexes() {
             for some in rows.chunks(if index.has_terms {

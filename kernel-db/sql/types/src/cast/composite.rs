@@ -43,7 +43,9 @@ impl Composite {
         }
         let mut fields = Vec::with_capacity(values.len());
         for (value, &(to, modifier)) in values.iter().zip(&self.types) {
-            let interval = (value.as_str()).and_then(|text| read_with_fields(text, to, modifier));
+            let interval = value
+                .as_str()
+                .and_then(|text| read_with_fields(text, to, modifier));
             let value = interval
                 .unwrap_or_else(|| cast_in(value, to, CastContext::Assignment, Some(session)))?;
             fields.push(match modifier {

@@ -71,9 +71,9 @@ pub fn length_max(value: &Value) -> usize {
                 .flat_map(|(_, fields)| fields);
             list(record) + fields.map(|field| 16 + field.name.len()).sum::<usize>()
         }
-        Value::Array { items, .. } => {
-            (items.encoded_size()).map_or_else(|| list(items), |size| 64 + size)
-        }
+        Value::Array { items, .. } => items
+            .encoded_size()
+            .map_or_else(|| list(items), |size| 64 + size),
         other => 20 + other.bytes(),
     }
 }

@@ -135,7 +135,10 @@ impl Checker<'_> {
                 } else {
                     format!("{name}: {}", escape::line(&problem_text(problem)))
                 };
-                written((self.progress).suspend(|| writeln!(std::io::stdout(), "{line}")))?;
+                written(
+                    self.progress
+                        .suspend(|| writeln!(std::io::stdout(), "{line}")),
+                )?;
             }
             next = step.get("resume");
         }
@@ -145,7 +148,10 @@ impl Checker<'_> {
 
 fn problem_json(table: &TableName, problem: &Problem) -> Value {
     let column = |(name, value): &(String, Option<String>)| (name.clone(), json!(value));
-    let row = (problem.row.as_ref()).map(|row| row.iter().map(column).collect::<Map<_, _>>());
+    let row = problem
+        .row
+        .as_ref()
+        .map(|row| row.iter().map(column).collect::<Map<_, _>>());
     json!({
         "database": table.database,
         "schema": table.schema,

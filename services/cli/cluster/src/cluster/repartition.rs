@@ -30,8 +30,9 @@ pub struct RepartitionArgs {
 
 pub async fn run(args: &RepartitionArgs) -> Result<()> {
     let (began, pace) = (Instant::now(), args.pace);
-    let change =
-        (args.partitions).map_or(Change::Cancel, |partitions| Change::To { partitions, pace });
+    let change = args
+        .partitions
+        .map_or(Change::Cancel, |partitions| Change::To { partitions, pace });
     let done = repartition(&args.target, change).await?;
     let (partitions, seconds) = (done.partitions, began.elapsed().as_secs_f64());
     if args.json {

@@ -66,10 +66,20 @@ pub fn page(overview: &Overview, help: &str) -> Page {
     );
     let mut head = vec![Line::new(Style::Heading, title.trim_end())];
     let alert = |text: String| Line::new(Style::Alert, &text);
-    head.extend((overview.stale.iter()).map(|cause| alert(format!("not current: {cause}"))));
+    head.extend(
+        overview
+            .stale
+            .iter()
+            .map(|cause| alert(format!("not current: {cause}"))),
+    );
     head.extend(load(overview.rows("load")));
     head.extend(jobs(overview));
-    head.extend((overview.errors.iter()).map(|(part, error)| alert(format!("{part}: {error}"))));
+    head.extend(
+        overview
+            .errors
+            .iter()
+            .map(|(part, error)| alert(format!("{part}: {error}"))),
+    );
     let procedures = overview.rows("procedures");
     let tables = vec![
         inventory(NODES, nodes),
@@ -170,15 +180,20 @@ fn state(alive: &Value) -> String {
 }
 
 fn leader(node: &Value) -> String {
-    (node.as_u64()).map_or("NONE".to_string(), |node| format!("node {node}"))
+    node.as_u64()
+        .map_or("NONE".to_string(), |node| format!("node {node}"))
 }
 
 fn count(value: &Value) -> String {
-    (value.as_u64()).map_or_else(|| plain(value), |count| HumanCount(count).to_string())
+    value
+        .as_u64()
+        .map_or_else(|| plain(value), |count| HumanCount(count).to_string())
 }
 
 fn bytes(value: &Value) -> String {
-    (value.as_u64()).map_or_else(|| plain(value), |count| HumanBytes(count).to_string())
+    value
+        .as_u64()
+        .map_or_else(|| plain(value), |count| HumanBytes(count).to_string())
 }
 
 fn rate(value: &Value) -> String {

@@ -70,7 +70,9 @@ impl Access {
                 })?
             }
         };
-        let region = (self.region.clone())
+        let region = self
+            .region
+            .clone()
             .or_else(|| variable("AWS_REGION"))
             .or_else(|| variable("AWS_DEFAULT_REGION"))
             .or_else(|| profile.remove("region"))

@@ -136,7 +136,8 @@ async fn prepare(options: &JoinOptions, up: &UpOptions, token: &Token) -> Result
     check_address(&spec, &others)?;
     spec.added.push(take_id(&client, &machine).await?);
     spec.check_new(spec.first_node())?;
-    let saved = (spec.mark_data())
+    let saved = spec
+        .mark_data()
         .and_then(|()| security::adopt(&spec, &authority))
         .and_then(|()| spec.save_others(&others))
         .and_then(|()| spec.save());

@@ -61,8 +61,10 @@ pub(crate) fn enter<'a>(
         return Err(Error::internal(message));
     };
     let log = ReadLog::find(branch).ok_or_else(ended)?;
-    let reports_reads =
-        (env.context.as_ref()).is_some_and(|context| context.setting(REPORTS_READS).is_some());
+    let reports_reads = env
+        .context
+        .as_ref()
+        .is_some_and(|context| context.setting(REPORTS_READS).is_some());
     let store = BranchStore::new(trunk, branch, &rules.modes, partition as Slot);
     Ok(store.with_log(log, reports_reads))
 }

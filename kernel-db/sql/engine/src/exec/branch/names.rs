@@ -8,7 +8,10 @@ use kernel_sql_types::quote::quoted_identifier;
 /// Each column's name in the base, and its name today.
 fn column_names<'o>(then: &'o Object, today: &'o Object) -> Vec<(&'o str, &'o str)> {
     match (then, today) {
-        (Object::Table(then), Object::Table(today)) => (then.visible_columns().iter().enumerate())
+        (Object::Table(then), Object::Table(today)) => then
+            .visible_columns()
+            .iter()
+            .enumerate()
             .filter_map(|(at, old)| {
                 Some((
                     &*old.name,

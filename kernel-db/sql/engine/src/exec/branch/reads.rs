@@ -37,7 +37,9 @@ pub fn hide_personal_keys(catalog: &Catalog, reads: &mut TableReads) {
 /// True if the table still has the indexes that were read.
 pub(super) fn has_indexes(table: &Table, reads: &TableReads) -> bool {
     let exists = |span: &Span| {
-        (table.all_indexes()).any(|index| span.from.starts_with(&index.id.to_be_bytes()))
+        table
+            .all_indexes()
+            .any(|index| span.from.starts_with(&index.id.to_be_bytes()))
     };
     reads
         .spans

@@ -141,9 +141,13 @@ impl Insert {
                 Some(select) if select.can_run(ctx) => select.run(query, frame, ctx, usize::MAX)?,
                 _ => general_rows(query, false, usize::MAX, frame, ctx)?,
             };
-            (found.iter()).try_for_each(|input| put(&self.values[0], input, ctx))?;
+            found
+                .iter()
+                .try_for_each(|input| put(&self.values[0], input, ctx))?;
         } else {
-            (self.values.iter()).try_for_each(|values| put(values, &[], ctx))?;
+            self.values
+                .iter()
+                .try_for_each(|values| put(values, &[], ctx))?;
         }
         Ok(rows)
     }
@@ -208,7 +212,7 @@ impl Upsert {
             return Ok(false);
         }
         let key = keys::pooled_row_key(&rules.table, &both);
-        (self.rewrite).apply(
+        self.rewrite.apply(
             rules,
             StoredRow::of_overlay(&key, &stored),
             &mut both,

@@ -30,7 +30,11 @@ impl<'r> Wanted<'r> {
     pub fn new(rules: &'r RowRules) -> Self {
         let types = vec![None; rules.types.len()];
         let mut wanted = Self { rules, types };
-        (rules.table.primary_key.iter()).for_each(|column| wanted.column(*column));
+        rules
+            .table
+            .primary_key
+            .iter()
+            .for_each(|column| wanted.column(*column));
         if RowWriter::new(rules).needs().whole_rows {
             wanted.all();
         }
@@ -163,7 +167,9 @@ impl Rewrite {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
         let table = &rules.table;
-        let old = (self.keeps_old).then(|| Pooled::copy_of(&row[..rules.types.len()]));
+        let old = self
+            .keeps_old
+            .then(|| Pooled::copy_of(&row[..rules.types.len()]));
         if let ([column], [value]) = (&self.columns[..], &self.values[..]) {
             row[*column] = value.value(&frame.with_row(row), ctx)?;
         } else {
@@ -226,7 +232,9 @@ impl Rewrite {
         ctx: &mut ExecCtx<'_>,
     ) -> Error {
         let checked = codec::row::decode(stored, &rules.types).and_then(|mut whole| {
-            (self.changed.iter()).for_each(|column| whole[*column] = row[*column].clone());
+            self.changed
+                .iter()
+                .for_each(|column| whole[*column] = row[*column].clone());
             check_row(rules, &whole, ctx)
         });
         let unstable = || {

@@ -76,13 +76,18 @@ impl Compiler {
 
     pub(super) fn delete(&mut self, plan: &plan::Delete) -> Option<Delete> {
         let mut wanted = self.wanted(&plan.rules, plan.subqueries)?;
-        (plan.rules.table.all_indexes()).for_each(|index| wanted.index(index));
+        plan.rules
+            .table
+            .all_indexes()
+            .for_each(|index| wanted.index(index));
         let search = self.search(&plan.steps, &plan.filter, &plan.returning, wanted)?;
         let column = |expr: &Expr| match expr {
             Expr::Column(column) if *column < search.wanted.len() => Some(*column),
             _ => None,
         };
-        let returned_columns = (plan.returning.as_ref())
+        let returned_columns = plan
+            .returning
+            .as_ref()
             .and_then(|list| list.iter().map(column).collect::<Option<Vec<_>>>())
             .filter(|columns| columns.is_sorted_by(|a, b| a < b));
         Some(Delete {
@@ -231,7 +236,9 @@ impl Search {
     #[inline(always)]
     fn written(&self, rows: &mut Rows, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         rows.count += 1;
-        (self.returning.as_ref()).map_or(Ok(()), |list| rows.push(list, frame, ctx))
+        self.returning
+            .as_ref()
+            .map_or(Ok(()), |list| rows.push(list, frame, ctx))
     }
 }
 
@@ -301,7 +308,8 @@ impl Update {
         if ctx.is_overlay {
             lock_row(table, &row, lock, ctx)?;
         } else {
-            (ctx.store).lock_rows(&[(kernel_base::shared::copy(&key), slot)], lock)?;
+            ctx.store
+                .lock_rows(&[(kernel_base::shared::copy(&key), slot)], lock)?;
         }
         capture::read(table, &row, false, ctx)?;
         let stored = StoredRow {
@@ -309,7 +317,7 @@ impl Update {
             slot,
             stored: &stored,
         };
-        (self.rewrite).apply(rules, stored, &mut row, frame, ctx)?;
+        self.rewrite.apply(rules, stored, &mut row, frame, ctx)?;
         search.written(rows, &frame.with_row(&row), ctx)
     }
 }

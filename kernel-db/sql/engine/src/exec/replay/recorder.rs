@@ -129,8 +129,14 @@ fn header(def: &FunctionDef, ctx: &ExecCtx<'_>) -> Header {
         statement_us: env.clock.statement_us.unwrap_or(0).cast_unsigned(),
         seed: env.seed,
         partition: env.partition.into(),
-        waited_us: (env.wait.as_ref()).map_or(0, |wait| wait.waited_us.saturating_add(1)),
-        lease: (env.lease.as_ref()).map_or(0, |lease| lease.answer.map_or(1, answer)),
+        waited_us: env
+            .wait
+            .as_ref()
+            .map_or(0, |wait| wait.waited_us.saturating_add(1)),
+        lease: env
+            .lease
+            .as_ref()
+            .map_or(0, |lease| lease.answer.map_or(1, answer)),
     }
 }
 

@@ -112,7 +112,10 @@ impl<'r> RowWriter<'r> {
         let has_hard_policies = policies.as_ref().is_some_and(|policies| {
             !policies.updated.is_empty()
                 || !policies.conflicting.is_empty()
-                || (policies.inserted.iter()).any(|check| check.condition.has_subquery())
+                || policies
+                    .inserted
+                    .iter()
+                    .any(|check| check.condition.has_subquery())
         });
         let has_triggers = !triggers.is_empty();
         let has_links = !parents.is_empty() || !children.is_empty();

@@ -235,7 +235,7 @@ impl Finder {
                     .map_or(last.page_end, |(mark, _)| mark.position);
                 for (mark, page) in pages {
                     let page = Page::decode(page)?;
-                    (self.tables)
+                    self.tables
                         .learn(&page, |oid| sight(&self.catalog, self.has_purpose, oid))?;
                     for record in Record::all(mark, &page)?
                         .iter()

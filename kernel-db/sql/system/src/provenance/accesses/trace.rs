@@ -92,7 +92,8 @@ impl Search<'_> {
         let mut places = self.finder.places(Some(wanted));
         while !places.is_empty() {
             let mut found =
-                (self.finder).next_accesses(&mut places, Some(wanted), &mut self.transactions)?;
+                self.finder
+                    .next_accesses(&mut places, Some(wanted), &mut self.transactions)?;
             ctx.steps(found.len() as u64 + 1)?;
             found.retain(|access| Action::EDGES.contains(&access.action));
             self.loaded += found.len();

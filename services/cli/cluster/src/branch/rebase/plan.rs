@@ -173,7 +173,8 @@ impl Plan {
 
     fn set(&mut self, versions: &Versions, action: Action) {
         let present = versions.theirs.clone();
-        (self.steps).insert(versions.path.clone(), Step { present, action });
+        self.steps
+            .insert(versions.path.clone(), Step { present, action });
     }
 
     /// None if the user must take a side.

@@ -84,7 +84,9 @@ impl Http {
         let response = (self.transport)(request.map(|data| in_pieces(data, activity.clone())));
         let response = read(response, bytes_max, activity.clone());
         let (sender, receiver) = std::sync::mpsc::channel();
-        let task = (self.handle).spawn(async move { sender.send(response.await).is_ok() });
+        let task = self
+            .handle
+            .spawn(async move { sender.send(response.await).is_ok() });
         let result = loop {
             match receiver.recv_timeout(GUARD_INTERVAL) {
                 Ok(response) => break Ok(response.map_err(|error| root_cause(&*error))),

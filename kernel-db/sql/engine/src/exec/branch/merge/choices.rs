@@ -59,7 +59,9 @@ impl Choices {
             .options
             .take
             .get(&qualified(&table.schema, &table.name));
-        (named.copied()).or(self.options.otherwise.filter(|_| is_of_user))
+        named
+            .copied()
+            .or(self.options.otherwise.filter(|_| is_of_user))
     }
 
     pub fn omits(&self, target: &Target, stored: Option<&Bytes>) -> Result<bool> {

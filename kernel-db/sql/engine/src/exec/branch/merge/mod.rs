@@ -250,7 +250,11 @@ impl Merge {
 
     /// Sends the branch's notifications, and tells the services of the merge.
     fn announce(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let bounds = (self.record.branch.services_lane()).bounds(Space::Notifications, None);
+        let bounds = self
+            .record
+            .branch
+            .services_lane()
+            .bounds(Space::Notifications, None);
         let mut pages = Pages::new(bounds, Some(notifications::SLOT));
         while let Some(page) = pages.next(ctx.store)? {
             for (_, row) in page {

@@ -26,7 +26,11 @@ fn has_only_lost_keys(old: &Table, new: &Table) -> bool {
         referenced_by: old.referenced_by.clone(),
         ..new.clone()
     };
-    rest == *old && (new.foreign_keys.iter()).all(|key| old.foreign_keys.contains(key))
+    rest == *old
+        && new
+            .foreign_keys
+            .iter()
+            .all(|key| old.foreign_keys.contains(key))
 }
 
 impl ObjectRights<'_> {
@@ -56,7 +60,9 @@ impl ObjectRights<'_> {
     }
 
     fn owns(&self, object: &Object) -> bool {
-        let owner = (object.secured()).map_or(object.meta().owner, |secured| secured.owner());
+        let owner = object
+            .secured()
+            .map_or(object.meta().owner, |secured| secured.owner());
         self.trunk.has_privileges_of(self.role, owner)
     }
 
@@ -101,7 +107,7 @@ impl ObjectRights<'_> {
         };
         let rights = |object: &Object| (object.meta().owner, object.meta().acl.clone());
         let is_referenced =
-            table.is_some_and(|table| (table.foreign_keys.iter()).any(|key| key.parent == cause));
+            table.is_some_and(|table| table.foreign_keys.iter().any(|key| key.parent == cause));
         rights(old) == rights(new) && !is_referenced
     }
 

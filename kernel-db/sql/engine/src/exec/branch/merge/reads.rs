@@ -51,7 +51,9 @@ impl Validation {
 
 /// The locks among a branch's reads. None for each list that has overflowed.
 pub(super) fn locks_in(reads: &[TableReads]) -> impl Iterator<Item = Option<TakenLock>> {
-    let lists = (reads.iter()).filter_map(|reads| Some((LockKind::of(reads)?, &reads.spans)));
+    let lists = reads
+        .iter()
+        .filter_map(|reads| Some((LockKind::of(reads)?, &reads.spans)));
     lists.flat_map(|(kind, spans)| {
         let locks = spans.iter().map(move |span| TakenLock::of(kind, span));
         locks.filter(move |lock| lock.is_some() || kind == LockKind::Advisory)
@@ -194,7 +196,10 @@ impl Merge {
                 reads.widen();
             }
             acting(&target.catalog, ctx, |ctx| {
-                (reads.spans.iter()).try_for_each(|span| self.compare_span(&target, span, ctx))
+                reads
+                    .spans
+                    .iter()
+                    .try_for_each(|span| self.compare_span(&target, span, ctx))
             })?;
         }
         Ok(())

@@ -84,7 +84,10 @@ fn fate(old: &Table, new: Option<&Arc<Table>>) -> Option<Fate> {
     };
     let mut columns = new.visible_columns().iter().zip(old.visible_columns());
     let has_old_parts = columns.all(|(new, old)| is_extension_of(new, old))
-        && (old.indexes.iter()).all(|index| new.indexes.iter().any(|kept| kept.id == index.id))
+        && old
+            .indexes
+            .iter()
+            .all(|index| new.indexes.iter().any(|kept| kept.id == index.id))
         && old.checks.iter().all(|check| new.checks.contains(check))
         && old
             .foreign_keys

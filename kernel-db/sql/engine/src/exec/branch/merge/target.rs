@@ -193,7 +193,10 @@ impl Merge {
             };
             then.triggers.iter().any(is_same) && !self.has_new_body(table, new)
         };
-        (table.triggers.iter()).find(|trigger| writes.fire(trigger) && !has_run(trigger))
+        table
+            .triggers
+            .iter()
+            .find(|trigger| writes.fire(trigger) && !has_run(trigger))
     }
 
     /// True if the trunk has replaced the trigger's function. An upgrade replaces those of the services.

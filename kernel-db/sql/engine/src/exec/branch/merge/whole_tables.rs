@@ -71,7 +71,11 @@ impl Merge {
     }
 
     pub(super) fn compare_whole_tables(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let bounds = (self.record.branch.services_lane()).bounds(Space::Truncations, None);
+        let bounds = self
+            .record
+            .branch
+            .services_lane()
+            .bounds(Space::Truncations, None);
         let truncated = Pages::new(bounds, HOME).collect(self.source.store(ctx))?;
         for (key, _) in truncated {
             self.take_over(table_of(&trunk_key(&key)), Command::Truncate, ctx)?;
