@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Writes the archive of a small cluster for the upgrade test (services/dbos/tests/upgrade).
-# Run it with the binary of a release, from 26a52e5f on. The archive holds the cluster's folder, a
+# Run it with the binary of the last release. The archive holds the cluster's folder, a
 # backup of it, and `expected/` with every table as that binary printed it.
 #
 # usage: upgrade-fixture.sh BINARY ARCHIVE.tar.gz

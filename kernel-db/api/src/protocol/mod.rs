@@ -20,7 +20,7 @@ pub use version_file::VersionFile;
 
 /// The newest version that this program knows. The feature `next-version` makes the successor for
 /// the test of live upgrades.
-pub const PROTOCOL: u32 = 15 + cfg!(feature = "next-version") as u32;
+pub const PROTOCOL: u32 = 16 + cfg!(feature = "next-version") as u32;
 
 /// The oldest version that this program can write. `kernel_base::format` lists the later formats.
 pub const PROTOCOL_OLDEST: u32 = PROTOCOL - 1;

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use testkit::{Home, wait_until};
 
 use super::{
-    assert_services_work, assert_tables_are_whole, assert_user_schema_works, sorted_rows, unpack,
-    value,
+    assert_services_work, assert_tables_are_whole, assert_user_schema_works, restored, sorted_rows,
+    unpack, value,
 };
 
 const ARCHIVE: &str = "ee1f47e2.tar.gz";
@@ -138,13 +138,7 @@ fn a_cluster_of_release_ee1f47e2_opens_and_migrates_with_all_services_in_use() {
 
 #[test]
 fn a_backup_of_release_ee1f47e2_is_restored_and_migrates_with_all_services_in_use() {
-    let home = unpack(ARCHIVE);
-    let backup = home.path().join("backup");
-    let backup = backup.to_str().unwrap();
-    home.dbos(&["cluster", "destroy", "--yes"]);
-    home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "3"]);
-    home.dbos(&["backup", "verify", backup]);
-    home.dbos(&["backup", "restore", backup]);
+    let home = restored(ARCHIVE);
     assert_tables_are_whole(&home, TABLES);
     assert_check_finds_the_orphans(&home);
     assert_everything_works(&home);

@@ -6,6 +6,7 @@
 mod all_services;
 mod protocol_13;
 mod release_26a52e5f;
+mod release_e5c75c87;
 
 use std::path::Path;
 use std::process::Command;
@@ -36,6 +37,18 @@ fn unpack(archive: &str) -> Home {
         let lines: Vec<String> = text.lines().map(|line| relocate(line, &home)).collect();
         std::fs::write(&path, lines.join("\n")).unwrap();
     }
+    home
+}
+
+/// A new cluster of another shape, into which the backup of `archive` is restored.
+fn restored(archive: &str) -> Home {
+    let home = unpack(archive);
+    let backup = home.path().join("backup");
+    let backup = backup.to_str().unwrap();
+    home.dbos(&["cluster", "destroy", "--yes"]);
+    home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "3"]);
+    home.dbos(&["backup", "verify", backup]);
+    home.dbos(&["backup", "restore", backup]);
     home
 }
 
@@ -83,6 +96,14 @@ fn value(home: &Home, sql: &str) -> Value {
         .next()
         .unwrap()
         .clone()
+}
+
+/// The last line of what `sql` prints for a role in a database.
+#[track_caller]
+fn answer(home: &Home, role: &str, database: &str, sql: &str) -> String {
+    let url = format!("postgres://{role}@127.0.0.1:{}/{database}", home.port());
+    let printed = home.dbos(&["sql", "--target", &url, "--csv", "-c", sql]);
+    printed.lines().last().unwrap().to_owned()
 }
 
 /// Every table has the rows that the release printed. Columns added since then are not compared.
@@ -147,19 +168,38 @@ fn assert_services_work(home: &Home) {
     assert_eq!(value(home, "SELECT sched_fifo(7, 42)"), 1);
 }
 
+fn assert_commands_ask_for_the_migration(home: &Home) {
+    let point = home.path().to_str().unwrap();
+    for command in [
+        &["fs", "cat", "/docs/digits"][..],
+        &["fs", "mount", point],
+        &["msg", "unread"],
+        &["task", "workers"],
+        &["queue", "list"],
+        &["job", "list"],
+    ] {
+        let ended = home.output(command);
+        assert_eq!(ended.code, Some(1), "{command:?}: {ended:?}");
+        for part in ["finish the upgrade", "`dbos up`"] {
+            assert!(ended.stderr.contains(part), "{command:?}: {ended:?}");
+        }
+    }
+}
+
 #[test]
 fn a_cluster_of_release_46ffae7_opens_whole_and_its_services_answer() {
     let home = unpack("46ffae7.tar.gz");
     home.dbos(&["cluster", "up"]);
     assert_tables_are_whole(&home, 10);
     assert_user_schema_works(&home);
-    assert_services_work(&home);
+    assert_commands_ask_for_the_migration(&home);
 
     // `dbos up` migrates the services, and its worker runs the task that the release had queued.
     let own_policy = "CREATE OR REPLACE FUNCTION sched_locality(in_key int4, in_task_id int8, \
                       in_shard int4) RETURNS int4 LANGUAGE sql AS $$ SELECT 77 $$";
     home.dbos(&["sql", "-c", own_policy]);
     home.dbos(&["up"]);
+    assert_services_work(&home);
     assert_eq!(value(&home, "SELECT sched_locality(7, 43, 0)"), 77);
     let renewed = "SELECT prosrc LIKE '%capacity DESC, worker_id%' FROM pg_proc \
                    WHERE proname = 'sched_least_loaded'";
@@ -179,24 +219,6 @@ fn a_cluster_of_release_46ffae7_opens_whole_and_its_services_answer() {
 }
 
 #[test]
-fn a_file_command_migrates_and_replaces_the_procedures_of_release_46ffae7() {
-    let home = unpack("46ffae7.tar.gz");
-    home.dbos(&["cluster", "up"]);
-    let source = "SELECT prosrc FROM pg_proc WHERE proname = 'dbfs_delete'";
-    let released = value(&home, source);
-    let put_back = format!(
-        "CREATE OR REPLACE FUNCTION dbfs_delete(in_home int8, in_user text, in_parent text, \
-         in_name text) RETURNS bool LANGUAGE plpgsql AS $${}$$",
-        released.as_str().unwrap()
-    );
-    for _ in 0..2 {
-        home.dbos(&["fs", "check"]);
-        assert_ne!(value(&home, source), released);
-        home.dbos(&["sql", "-c", &put_back]);
-    }
-}
-
-#[test]
 fn a_backup_of_a_cluster_of_release_46ffae7_is_restored_into_another_shape() {
     let home = unpack("46ffae7.tar.gz");
     let backup = home.path().join("backup");
@@ -208,5 +230,6 @@ fn a_backup_of_a_cluster_of_release_46ffae7_is_restored_into_another_shape() {
     home.dbos(&["backup", "restore", backup]);
     assert_tables_are_whole(&home, 10);
     assert_user_schema_works(&home);
+    home.dbos(&["install"]);
     assert_services_work(&home);
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use kernel_db::node::NodeConfig;
-use kernel_db::node::protocol::{PROTOCOL, VersionFile};
+use kernel_db::node::protocol::{PROTOCOL, PROTOCOL_OLDEST, VersionFile};
 use kernel_db::partition::apply::{self, ApplyJob};
 use kernel_db::partition::records::{self, Record};
 use kernel_db::storage::engine::{EngineLog, EngineLogOptions};
@@ -73,13 +73,13 @@ fn assert_transfers_are_whole(home: &Home) {
 }
 
 #[track_caller]
-fn assert_refused_with_advice(ended: &Ended) {
+fn assert_refused_with_advice(ended: &Ended, active: u32) {
     assert_ne!(ended.code, Some(0), "{ended:?}");
     // A running node passes on only this line of its successor's check.
     let message = ended.stderr.lines().next().unwrap();
     for part in [
-        "at protocol version 13",
-        "shows 14 as active",
+        &format!("at protocol version {active}"),
+        &format!("shows {PROTOCOL_OLDEST} as active"),
         "`dbos down`",
     ] {
         assert!(message.contains(part), "{ended:?}");
@@ -131,16 +131,16 @@ fn the_archive_has_prepared_transactions_with_and_without_a_decision_only_in_its
 }
 
 #[test]
-fn a_stopped_cluster_moves_to_14_as_it_opens_and_resolves_its_commits() {
+fn a_stopped_cluster_moves_to_the_last_release_as_it_opens_and_resolves_its_commits() {
     let home = unpack(ARCHIVE);
-    let at_14 = VersionFile {
-        floor: 14,
-        active: 14,
+    let moved = VersionFile {
+        floor: PROTOCOL_OLDEST,
+        active: PROTOCOL_OLDEST,
     };
     without_node_3(&home, || {
         home.dbos(&["cluster", "up"]);
         // The switch to the next version waits for node 3.
-        assert_eq!([versions(&home, 1), versions(&home, 2)], [at_14; 2]);
+        assert_eq!([versions(&home, 1), versions(&home, 2)], [moved; 2]);
         // The logs now hold entries of both versions.
         home.dbos(&["cluster", "kill", "1"]);
         home.dbos(&["cluster", "kill", "2"]);
@@ -160,13 +160,13 @@ fn no_node_starts_beside_one_that_runs_with_13_active() {
     // A running node asks its successor so, before it stops for a restart.
     let config = node_dir(&home, 1).join("config.toml");
     let check = ["node", "--check", "--config", config.to_str().unwrap()];
-    assert_refused_with_advice(&home.output(&check));
+    assert_refused_with_advice(&home.output(&check), 13);
     assert_eq!(versions(&home, 1), AT_13);
 
     // The commands of a local cluster read the files of the running nodes.
     without_node_3(&home, || drop(home.dbos(&["cluster", "up"])));
     fs::write(node_dir(&home, 2).join("data/PROTOCOL"), AT_13.text()).unwrap();
-    assert_all_starts_are_refused(&home);
+    assert_all_starts_are_refused(&home, 13);
 
     home.dbos(&["down"]);
     home.dbos(&["cluster", "up"]);
@@ -174,7 +174,7 @@ fn no_node_starts_beside_one_that_runs_with_13_active() {
     assert_transfers_are_whole(&home);
 }
 
-fn assert_all_starts_are_refused(home: &Home) {
+fn assert_all_starts_are_refused(home: &Home, active: u32) {
     let starts = "SELECT string_agg(started_at::text, ' ' ORDER BY node_id) FROM dbos.node_health";
     let before = value(home, starts);
     for command in [
@@ -182,7 +182,7 @@ fn assert_all_starts_are_refused(home: &Home) {
         &["cluster", "restart", "1"],
         &["cluster", "up"],
     ] {
-        assert_refused_with_advice(&home.output(command));
+        assert_refused_with_advice(&home.output(command), active);
     }
     assert_eq!(value(home, starts), before);
     assert!(!node_dir(home, 3).join("data").exists());
@@ -200,11 +200,12 @@ fn long_a_rolling_restart_works_once_the_last_release_has_finished_its_switch() 
         assert!(ended.status.success(), "{ended:?}");
     };
     without_node_3(&home, up_with_released);
-    assert_all_starts_are_refused(&home);
-    assert_eq!([versions(&home, 1), versions(&home, 2)], [AT_13; 2]);
+    assert_all_starts_are_refused(&home, PROTOCOL_OLDEST - 1);
+    let unfinished = [versions(&home, 1).active, versions(&home, 2).active];
+    assert_eq!(unfinished, [PROTOCOL_OLDEST - 1; 2]);
 
     up_with_released();
-    wait_for_active(&home, 14);
+    wait_for_active(&home, PROTOCOL_OLDEST);
     home.dbos(&["cluster", "restart", "--rolling"]);
     wait_for_active(&home, PROTOCOL);
     assert_transfers_are_whole(&home);

@@ -3,18 +3,10 @@
 use testkit::Home;
 
 use super::all_services::assert_everything_works;
-use super::{assert_tables_are_whole, sorted_rows, unpack, value};
+use super::{answer, assert_tables_are_whole, restored, sorted_rows, unpack, value};
 
 const ARCHIVE: &str = "26a52e5f.tar.gz";
 const TABLES: usize = 87;
-
-/// The last line of what `sql` prints for a role in a database.
-#[track_caller]
-fn answer(home: &Home, role: &str, database: &str, sql: &str) -> String {
-    let url = format!("postgres://{role}@127.0.0.1:{}/{database}", home.port());
-    let printed = home.dbos(&["sql", "--target", &url, "--csv", "-c", sql]);
-    printed.lines().last().unwrap().to_owned()
-}
 
 fn assert_definitions_follow_their_database(home: &Home) {
     for zone in ["UTC", "Pacific/Kiritimati"] {
@@ -80,6 +72,26 @@ fn a_cluster_of_release_26a52e5f_opens_and_migrates() {
 }
 
 #[test]
+fn a_rollback_to_a_snapshot_of_release_26a52e5f_brings_its_definitions_back() {
+    let home = unpack(ARCHIVE);
+    home.dbos(&["cluster", "up"]);
+    home.dbos(&["install"]);
+    let changes = "DROP MATERIALIZED VIEW retyped_copy; DROP VIEW retyped, late_visit; \
+                   DROP FUNCTION retyped_rows; DROP INDEX mixed_day; REINDEX TABLE mixed; SELECT 1";
+    answer(&home, "dbos", "zoned", changes);
+    home.dbos(&["cluster", "rollback", "--to", "kept", "--yes"]);
+    assert_eq!(value(&home, "SELECT count(*) FROM item"), 40);
+    assert_definitions_follow_their_database(&home);
+    assert_retyped_expressions_work(&home);
+
+    // The services went back too, and migrate again.
+    home.dbos(&["up", "--no-dashboard"]);
+    assert_eq!(home.dbos(&["run", "--", "echo", "back"]), "back\n");
+    assert_eq!(home.dbos(&["fs", "cat", "/docs/parallel"]).len(), 99_000);
+    home.dbos(&["cluster", "check"]);
+}
+
+#[test]
 fn a_branch_of_release_26a52e5f_is_read_and_merged() {
     let home = unpack(ARCHIVE);
     // A branch lives for at most 90 days, so the node runs shortly after the archive's time.
@@ -100,13 +112,7 @@ fn a_branch_of_release_26a52e5f_is_read_and_merged() {
 
 #[test]
 fn a_backup_of_release_26a52e5f_is_restored_and_migrates() {
-    let home = unpack(ARCHIVE);
-    let backup = home.path().join("backup");
-    let backup = backup.to_str().unwrap();
-    home.dbos(&["cluster", "destroy", "--yes"]);
-    home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "3"]);
-    home.dbos(&["backup", "verify", backup]);
-    home.dbos(&["backup", "restore", backup]);
+    let home = restored(ARCHIVE);
     assert_tables_are_whole(&home, TABLES);
     assert_definitions_follow_their_database(&home);
     assert_retyped_expressions_work(&home);

@@ -122,8 +122,7 @@ async fn assert_standing_calls_cross_versions(cluster: &LocalCluster) {
     }
 }
 
-/// The inboxes of all partitions work, whichever program leads them. The last release pushes no
-/// result, and stores each.
+/// The inboxes of all partitions work, whichever program leads them.
 async fn assert_inboxes_cross_versions(cluster: &LocalCluster) {
     let messages = ipc::Messages::new(cluster.client().await.unwrap());
     let plain = dbos_client::StandOptions::default();
@@ -150,7 +149,7 @@ fn assert_constants_are_fixed_for_all_nodes(cluster: &LocalCluster) {
     assert_eq!(sql(cluster, 3, is_fixed).unwrap()[0]["same"], true);
 }
 
-/// A procedure of one partition inserts keys of all. A leader of the last release would keep them.
+/// A procedure of one partition inserts keys of all.
 fn assert_unnested_keys_reach_their_partitions(cluster: &LocalCluster, table: &str) {
     let setup = format!(
         "CREATE TABLE {table} (k int4 PRIMARY KEY); \

@@ -1,3 +1,0 @@
--- Changes only procedures: heartbeats that take no lock of other work (mounts.sql), the writes of a
--- mount (buffered.sql, batches.sql), and the times of directories for commands (fs.touch_paths).
--- It also changes how small writes reach their blocks (blocks.sql).

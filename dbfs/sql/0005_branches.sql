@@ -1,1 +1,0 @@
--- Changes only procedures: deleted files in a branch (fs.predates_branch), and undo (revert.sql).

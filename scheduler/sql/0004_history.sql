@@ -1,1 +1,0 @@
--- Renews the procedures: sched.purge passes expired jobs to the history service.

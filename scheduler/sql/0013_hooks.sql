@@ -1,1 +1,0 @@
--- Renews the procedures: those that users call pass through a gate, also without the access rules.

@@ -1,1 +1,0 @@
--- This migration renews the procedures, which search through the index of the journals.

@@ -1,1 +1,0 @@
--- This migration renews provenance.file_as_of, which leaves out the blocks beyond the end of a file.
