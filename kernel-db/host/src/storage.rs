@@ -14,7 +14,6 @@ use crate::shared::Shared;
 use crate::{Durability, NodeConfig, State};
 use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_replication::partition::{self, Input, Now, Output, Replica, ReplicaConfig};
 use kernel_replication::raft::{heartbeat, member_id};
 use kernel_sql::relation_cache;
@@ -54,7 +53,7 @@ pub fn open(config: &NodeConfig, dir: &DataDir, open_log: OpenLog<'_>) -> Result
     let log = open_log(&dir.log(), Identity { cluster, number })?;
     let rocks = shared(config);
     let node = Arc::new(Shared::new(config, certificates, versions));
-    let log = with_segments(log, &rocks, Arc::clone(&node.versions))?;
+    let log = with_segments(log, &rocks)?;
     let overflow = with_overflow(log, config, dir)?;
     let log: Arc<dyn LogStore> = overflow.clone();
     let known = dir.topology()?;
@@ -293,19 +292,9 @@ const LOG_BYTES_MAX: u64 = 1 << 30;
 pub(super) fn with_segments(
     log: Arc<dyn LogStore>,
     rocks: &RocksShared,
-    versions: Arc<StoredVersions>,
 ) -> Result<Arc<dyn LogStore>> {
-    let allows = move |format: Format| format.is_writable(versions.get().active);
-    let allows_unsynced = allows.clone();
     let options = SegmentLogOptions {
-        allows_unsynced: Box::new(move || allows_unsynced(Format::UnsyncedSegments)),
-        find_cuts: Box::new(move |data| {
-            if allows(Format::EntryPieces) {
-                partition::large_value_bounds(data)
-            } else {
-                Vec::new()
-            }
-        }),
+        find_cuts: partition::large_value_bounds,
         placed: rocks.placed(),
         ..SegmentLogOptions::default()
     };

@@ -16,7 +16,6 @@ pub fn new_log(has_segments: bool, injected: Injection) -> Result<Arc<Log>> {
     let options = SegmentLogOptions {
         entry_bytes_min,
         unsynced_entry_bytes_min: entry_bytes_min,
-        allows_unsynced: Box::new(|| true),
         segment_bytes: 2000,
         injected,
         ..SegmentLogOptions::default()

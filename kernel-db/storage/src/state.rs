@@ -58,8 +58,7 @@ impl Ended {
     }
 }
 
-/// The key of an [`Ended::cursor`]. Any other cursor starts the walk again, which repeats versions
-/// but skips none. A peer may send one until it has learnt that protocol 14 is active.
+/// The key of an [`Ended::cursor`]. None for the empty cursor, with which a walk starts.
 pub(crate) fn cursor_key(ts: u64, cursor: &[u8]) -> Option<&[u8]> {
     let rest = cursor.strip_prefix(&ts.to_be_bytes())?;
     rest.strip_prefix(KEYS_END)

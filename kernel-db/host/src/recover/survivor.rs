@@ -113,9 +113,9 @@ pub fn replay(
     // A node with a damaged list of nodes does not start, so it must not count towards a majority.
     dir.topology()?;
     // Applying the log writes this program's formats, so the copy needs its floor first.
-    let versions = Arc::new(StoredVersions::open(copy)?);
+    StoredVersions::open(copy)?;
     let rocks = storage::shared(config);
-    let log = storage::with_segments(open_log(config, &dir)?, &rocks, versions)?;
+    let log = storage::with_segments(open_log(config, &dir)?, &rocks)?;
     let log: Arc<dyn LogStore> = storage::with_overflow(log, config, &dir)?;
     let mut replicas = Vec::new();
     for group in groups.filter(|group| state_dir(copy, *group).exists()) {

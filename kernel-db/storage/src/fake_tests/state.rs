@@ -28,7 +28,7 @@ enum StateStep {
     Restart,
     Crash,
     DropHistory(u8),
-    /// What is stored so far takes the formats of protocol 13.
+    /// What is stored so far takes the oldest formats, and is converted.
     RewriteAsReleased,
     Reclaim,
 }
@@ -175,7 +175,9 @@ impl StateStores {
                 self.fake.flush().unwrap();
             }
             StateStep::RewriteAsReleased => {
-                self.real.as_ref().unwrap().rewrite_as_released();
+                let real = self.real.as_ref().unwrap();
+                real.rewrite_as_released();
+                real.convert_released();
                 self.fake.flush().unwrap();
             }
             StateStep::Reclaim => {

@@ -12,7 +12,6 @@ use rocksdb::{DB, WriteBatch};
 
 use super::keys::{PINS, RUN, WATERMARK, be_u64, rocks_error};
 use super::reference::value_len;
-use super::released::{self, delete_history};
 use super::runs::{self, AMENDED, KEPT, RunId, Stored, each_version, push_version};
 use super::{RocksState, amended};
 use crate::recent::Past;
@@ -177,44 +176,8 @@ impl RocksState {
             }
             edits.batch.delete_range(run.prefix(), run.behind());
         }
-        if self.has_time_ordered.load(Ordering::SeqCst) && ts > before {
-            self.keep_time_ordered(ts, &pins, &mut edits, &mut bytes)?;
-            delete_history(&mut edits.batch, before, ts);
-        }
         edits.write()?;
-        if self.has_time_ordered.load(Ordering::SeqCst) {
-            let _writer = self.lock_writer();
-            let is_left = !released::is_empty(&self.db)?;
-            self.has_time_ordered.store(is_left, Ordering::SeqCst);
-        }
         Ok(true)
-    }
-
-    /// Deletes all history in the earlier format up to the watermark.
-    pub(super) fn delete_expired_time_ordered(&self) -> Result<()> {
-        let (mut bytes, mut edits) = (self.retention.lock(), Edits::new(self));
-        let (ts, pins) = (self.watermark.load(Ordering::SeqCst), self.retention.pins());
-        self.keep_time_ordered(ts, &pins, &mut edits, &mut bytes)?;
-        delete_history(&mut edits.batch, 0, ts);
-        edits.write()
-    }
-
-    fn keep_time_ordered(
-        &self,
-        ts: u64,
-        pins: &Pins,
-        edits: &mut Edits<'_>,
-        bytes: &mut BTreeMap<u64, u64>,
-    ) -> Result<()> {
-        let Some(first) = pins.stamps.first() else {
-            return Ok(());
-        };
-        released::walk(&self.db, *first, |version| {
-            if version.end <= ts {
-                edits.keep(version, pins, bytes)?;
-            }
-            edits.write_if_full()
-        })
     }
 
     /// For a purge: removes the versions up to `ts` from the runs that also have later ones.

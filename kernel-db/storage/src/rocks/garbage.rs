@@ -9,7 +9,8 @@ use std::time::Instant;
 
 use rocksdb::{DB, ReadOptions};
 
-use super::keys::{HISTORY, PAGE, RUN, current_key, history_key, rocks_error};
+use super::keys::{current_key, rocks_error};
+use super::runs::RunId;
 use super::shared::BLOB_BYTES_MIN;
 use crate::recent::Superseded;
 use crate::state::{AppliedEntry, Op};
@@ -91,13 +92,7 @@ impl Estimate {
         let mut ranges = std::mem::take(&mut self.ranges);
         if watermark > self.history_counted {
             let counted = std::mem::replace(&mut self.history_counted, watermark);
-            let range = |space| {
-                (
-                    history_after(space, counted),
-                    history_after(space, watermark),
-                )
-            };
-            ranges.extend([HISTORY, PAGE, RUN].map(range));
+            ranges.push((runs_after(counted), runs_after(watermark)));
         }
         ranges
     }
@@ -108,9 +103,9 @@ impl Estimate {
     }
 }
 
-/// The first key of `space` for a version that ended after `ts`.
-fn history_after(space: u8, ts: u64) -> Vec<u8> {
-    history_key(space, ts.saturating_add(1), &[])
+/// The first key of the runs that end after `ts`.
+fn runs_after(ts: u64) -> Vec<u8> {
+    RunId(ts.saturating_add(1), 0).prefix()
 }
 
 /// What a scan has found.
@@ -131,14 +126,9 @@ pub(super) struct Scan<'a> {
 }
 
 impl Scan<'_> {
-    /// Measures all records that a reader can still see, given the history's `watermark`.
-    pub(super) fn live(&self, watermark: u64) -> Result<Measured> {
-        let ranges = [
-            (Vec::new(), vec![HISTORY]),
-            (history_after(HISTORY, watermark), vec![PAGE]),
-            (history_after(PAGE, watermark), vec![u8::MAX]),
-        ];
-        self.measure(&ranges, ReadOptions::default)
+    /// Measures all records that a reader can still see.
+    pub(super) fn live(&self) -> Result<Measured> {
+        self.measure(&[(Vec::new(), vec![u8::MAX])], ReadOptions::default)
     }
 
     /// Measures the records that deleted `ranges` still hold on disk.

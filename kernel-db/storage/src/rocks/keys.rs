@@ -1,7 +1,7 @@
 //! Keys and records of the state store in RocksDB.
 //!
 //! Key spaces by first byte: `m` meta, `c` current rows (`c key -> ts value`), `v` history (`rocks/runs.rs`),
-//! `h` and `i` history from before protocol 14 (`rocks/released.rs`), `n` the newest request of
+//! `h` and `i` only until the store has opened (`rocks/released.rs`), `n` the newest request of
 //! each session (`n session -> number`), `s` session replies (`s session place -> number reply`),
 //! `e` evicted sessions.
 
@@ -22,8 +22,6 @@ pub(crate) const PINS: &[u8] = b"mp";
 /// There once no current row holds a large value itself.
 pub(crate) const MIGRATED: &[u8] = b"mv";
 pub(crate) const CURRENT: u8 = b'c';
-pub(crate) const HISTORY: u8 = b'h';
-pub(crate) const PAGE: u8 = b'i';
 /// Also the key of the applied index to which its space is complete.
 pub(crate) const NEWEST: &[u8] = b"n";
 pub(crate) const SESSION: u8 = b's';
@@ -39,11 +37,6 @@ pub(crate) fn current_bounds(from: &[u8], to: &[u8]) -> ReadOptions {
 
 pub(crate) fn current_key(key: &[u8]) -> Vec<u8> {
     [&[CURRENT][..], key].concat()
-}
-
-/// `space` is `HISTORY` or `PAGE`.
-pub(crate) fn history_key(space: u8, end_ts: u64, key: &[u8]) -> Vec<u8> {
-    [&[space][..], &end_ts.to_be_bytes(), key].concat()
 }
 
 pub(crate) fn newest_key(session: u128) -> Vec<u8> {

@@ -109,8 +109,6 @@ pub struct RocksState {
     forgetful: AtomicBool,
     /// The last timestamp whose changes left no history.
     forgotten: AtomicU64,
-    /// RocksDB may hold history in the format of `released.rs`.
-    has_time_ordered: AtomicBool,
     /// False if RocksDB holds no amendment. Raised before a write.
     has_amendments: AtomicBool,
     retention: Retention,
@@ -151,6 +149,7 @@ impl RocksState {
         let spill_path = path.with_extension("spill");
         // Left by a crash before RocksDB ingested it.
         crate::files::remove_file(&spill_path)?;
+        released::convert_history(&db)?;
         let meta = read_meta(&db)?;
         complete_newest(&db, meta.applied_index)?;
         let watermark = match db.get(WATERMARK).map_err(rocks_error)? {
@@ -162,7 +161,6 @@ impl RocksState {
         let state = Self {
             path: path.to_path_buf(),
             purged_ts: AtomicU64::new(purge::read_purge_watermark(&db)?),
-            has_time_ordered: AtomicBool::new(!released::is_empty(&db)?),
             has_amendments: AtomicBool::new(amended::has_any(&db)?),
             retention: Retention::load(&db)?,
             values: Values::open(path, shared.placed(), Arc::clone(&shared.loaded_bytes))?,

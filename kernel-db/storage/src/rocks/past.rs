@@ -13,7 +13,6 @@ use bytes::Bytes;
 use super::RocksState;
 use super::keys::be_u64;
 use super::reference::value_len;
-use super::released;
 use super::rows::{Merged, page_bounds, read_row};
 use super::runs::{self, Stored};
 use crate::gaps::successor;
@@ -306,9 +305,6 @@ impl RocksState {
         as_of.pass()?;
         // Behind the recent ones: what a spill took out of them meanwhile is in RocksDB.
         if self.may_have_stored_after(as_of.ts) && !as_of.is_complete() {
-            if self.has_time_ordered.load(Ordering::SeqCst) {
-                released::walk(&self.db, as_of.ts, |past| as_of.offer_stored(past))?;
-            }
             runs::read(&self.db, as_of, self.retention.pins().contains(as_of.ts))?;
         }
         // Once more: history may have been dropped meanwhile.

@@ -12,7 +12,6 @@ use rocksdb::{DB, WriteBatch};
 
 use super::RocksState;
 use super::keys::{SESSION, be_u64, rocks_error};
-use super::released::trim_page;
 use super::rows::read_row;
 use super::write::write;
 use crate::files::{paths, sync_dir};
@@ -73,7 +72,6 @@ impl RocksState {
         self.retention.request_sweep();
         self.sweep_kept()?;
         self.sweep_all()?;
-        self.edit(|batch| trim_page(&self.db, batch, watermark))?;
         let mut next = Some(vec![SESSION]);
         while let Some(from) = next {
             next = self.edit(|batch| erase_responses(&self.db, batch, &from))?;

@@ -196,8 +196,7 @@ impl RocksState {
         // The scan sees the memtable's records, so the size must include them.
         self.db.flush().map_err(rocks_error)?;
         let bytes_max = self.file_bytes().saturating_sub(bytes);
-        let watermark = self.watermark.load(Ordering::SeqCst);
-        let live = self.scan_up_to(bytes_max).live(watermark)?;
+        let live = self.scan_up_to(bytes_max).live()?;
         self.reclaim.estimate().note_row(live.largest_row_bytes);
         Ok(live.bytes <= bytes_max && !self.reclaim.cancelled.load(Ordering::SeqCst))
     }
@@ -205,9 +204,6 @@ impl RocksState {
     /// Merges all sorted files. It copies the live values out of the oldest blob files, whose share
     /// is `blob_age_cutoff`.
     fn compact(&self, blob_age_cutoff: f64) -> Result<()> {
-        // A replay or a late commit can write history below the watermark, which no range deletion
-        // has covered.
-        self.delete_expired_time_ordered()?;
         self.set_blob_age_cutoff(blob_age_cutoff)?;
         // `cancel_reclaim` uses the two flags in the opposite order, so one side sees the other.
         self.reclaim.compacting.store(true, Ordering::SeqCst);

@@ -1,91 +1,74 @@
-//! The history as protocol 13 and earlier have stored it: in order of time, in pages of many
-//! versions.
+//! Converts the history of protocol 13 and earlier to one [run](super::runs) when a store opens.
 //!
-//! A store reads it until it has expired. A read has to walk all of it from its time on.
+//! That history is in order of time. A page of many versions is stored under the end and the key of
+//! its last version. A large version is a single record.
 //!
-//! A page is stored under the place (end and key) of its last version. Pages are sorted and do not
-//! overlap, so a seek finds the first that counts. A version that would break this order, or a
-//! large one, is a single record. Readers walk both spaces.
+//! Each version becomes a page of its own, so RocksDB sorts them, and the conversion needs no memory
+//! beyond one batch. A batch also deletes the records that it has converted. After a crash each
+//! version is therefore in exactly one place, and the next start converts the rest.
 
-use rocksdb::{DB, DBRawIterator, WriteBatch};
+use rocksdb::{DB, WriteBatch};
 
-use super::keys::{HISTORY, PAGE, be_u64, corrupt, history_key, rocks_error};
-use super::runs::{self, Stored};
+use super::expiry::{each_page, single};
+use super::keys::{be_u64, corrupt, rocks_error};
+use super::runs::{self, RunId, Stored};
+use super::write::write;
 use kernel_base::error::Result;
 
-pub(super) fn is_empty(db: &DB) -> Result<bool> {
-    let mut records = runs::pages(db, vec![HISTORY], vec![PAGE + 1]);
-    records.seek_to_first();
-    records.status().map_err(rocks_error)?;
-    Ok(!records.valid())
-}
+/// The key space of single versions: `h end key -> row`.
+pub(super) const SINGLE: u8 = b'h';
+/// The key space of pages: `i end key -> versions`.
+pub(super) const PAGE: u8 = b'i';
+const BATCH_BYTES: usize = 1 << 20;
 
-/// An iterator at the first record of `space` that ends after `ts`.
-fn records_after(db: &DB, space: u8, ts: u64) -> DBRawIterator<'_> {
-    let from = history_key(space, ts.saturating_add(1), &[]);
-    let mut records = runs::pages(db, from, vec![space + 1]);
-    records.seek_to_first();
-    records
-}
-
-/// Deletes what ended from `from` to `to`, both included, but for the versions in a page that has
-/// later ones too.
-pub(crate) fn delete_history(batch: &mut WriteBatch, from: u64, to: u64) {
-    for space in [HISTORY, PAGE] {
-        let behind = history_key(space, to.saturating_add(1), &[]);
-        batch.delete_range(history_key(space, from, &[]), behind);
-    }
-}
-
-/// Removes the versions that ended up to `ts` from the one page that may also have later ones.
-pub(super) fn trim_page(db: &DB, batch: &mut WriteBatch, ts: u64) -> Result<()> {
-    let pages = records_after(db, PAGE, ts);
-    let Some((key, mut rest)) = pages.item() else {
-        return pages.status().map_err(rocks_error);
+/// Does nothing in a store without such history.
+pub(super) fn convert_history(db: &DB) -> Result<()> {
+    let Some(latest) = latest_end(db, SINGLE)?.max(latest_end(db, PAGE)?) else {
+        return Ok(());
     };
-    loop {
-        let kept = rest;
-        if take_version(&mut rest)?.end > ts {
-            batch.put(key, kept);
-            return Ok(());
+    tracing::info!("converting the history in {}", db.path().display());
+    // No flush has the applied index 0, so no other run has this name.
+    let run = RunId(latest, 0);
+    let mut batch = WriteBatch::default();
+    each_page(db, (vec![SINGLE], vec![PAGE + 1]), |record, value| {
+        for version in versions_of(record, value)? {
+            let (key, page) = single(run, (version.key, version.end), [version.row, &[]]);
+            batch.put(key, page);
         }
-    }
+        batch.delete(record);
+        if batch.size_in_bytes() >= BATCH_BYTES {
+            write(db, std::mem::take(&mut batch))?;
+        }
+        Ok(())
+    })?;
+    write(db, batch)?;
+    db.flush().map_err(rocks_error)
 }
 
-/// Visits the versions that ended after `ts`, in no order.
-pub(super) fn walk(
-    db: &DB,
-    ts: u64,
-    mut visit: impl FnMut(Stored<'_>) -> Result<()>,
-) -> Result<()> {
-    let mut pages = records_after(db, PAGE, ts);
-    while let Some(mut page) = pages.value() {
-        while !page.is_empty() {
-            let version = take_version(&mut page)?;
-            if version.end > ts {
-                visit(version)?;
-            }
-        }
-        pages.next();
-    }
-    pages.status().map_err(rocks_error)?;
-    let mut singles = records_after(db, HISTORY, ts);
-    while let Some((record, row)) = singles.item() {
-        visit(version_at(&record[1..], row)?)?;
-        singles.next();
-    }
-    singles.status().map_err(rocks_error)
+fn latest_end(db: &DB, space: u8) -> Result<Option<u64>> {
+    let mut records = runs::pages(db, vec![space], vec![space + 1]);
+    records.seek_to_last();
+    records.status().map_err(rocks_error)?;
+    records.key().map(|record| be_u64(record, 1)).transpose()
 }
 
-fn version_at<'a>(place: &'a [u8], row: &'a [u8]) -> Result<Stored<'a>> {
-    let end = be_u64(place, 0)?;
-    let key = &place[8..];
+fn versions_of<'a>(record: &'a [u8], mut value: &'a [u8]) -> Result<Vec<Stored<'a>>> {
+    if let [SINGLE, position @ ..] = record {
+        return Ok(vec![version_at(position, value)?]);
+    }
+    let mut versions = Vec::new();
+    while !value.is_empty() {
+        let position = take_field(&mut value)?;
+        versions.push(version_at(position, take_field(&mut value)?)?);
+    }
+    Ok(versions)
+}
+
+/// `position` is an end and a key.
+fn version_at<'a>(position: &'a [u8], row: &'a [u8]) -> Result<Stored<'a>> {
+    let end = be_u64(position, 0)?;
+    let key = &position[8..];
     Ok(Stored { end, key, row })
-}
-
-fn take_version<'a>(page: &mut &'a [u8]) -> Result<Stored<'a>> {
-    let place = take_field(page)?;
-    version_at(place, take_field(page)?)
 }
 
 /// Takes a length, and as many bytes, off the front of `page`.

@@ -1,18 +1,18 @@
-//! Makes stores as protocol 13 has left them, for the tests of their readers.
+//! Makes stores as protocol 13 has left them, for the tests of their conversion.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use rocksdb::WriteBatch;
 
 use super::RocksState;
 use super::expiry::each_page;
-use super::keys::{CURRENT, HISTORY, MIGRATED, PAGE, RUN, decode_row, encode_row, history_key};
+use super::keys::{CURRENT, MIGRATED, RUN, decode_row, encode_row};
+use super::released::{PAGE, SINGLE, convert_history};
 use super::rows::each;
 use super::runs::{Stored, each_version};
 use super::shared::BLOB_BYTES_MIN;
-use super::{released, write};
+use super::write;
 use crate::StateStore;
 
 const PAGE_BYTES_MAX: usize = BLOB_BYTES_MIN as usize - 1;
@@ -22,13 +22,11 @@ type Versions = BTreeMap<(u64, Bytes), Vec<u8>>;
 
 impl RocksState {
     /// Flushes the store, and rewrites it with its history in order of time and without references.
-    /// It must have no pins.
+    /// It must have no pins, and has no readable history until it is converted.
     pub(crate) fn rewrite_as_released(&self) {
         self.flush().unwrap();
         let mut batch = WriteBatch::default();
-        for space in [HISTORY, PAGE, RUN] {
-            batch.delete_range([space], [space + 1]);
-        }
+        batch.delete_range([RUN], [RUN + 1]);
         batch.delete(MIGRATED);
         each(&self.db, CURRENT, |key, row| {
             batch.put(key, self.without_reference(row));
@@ -38,8 +36,12 @@ impl RocksState {
         put_in_order_of_time(&mut batch, &self.unexpired_versions());
         write(&self.db, batch).unwrap();
         self.db.flush().unwrap();
-        self.has_time_ordered.store(true, Ordering::SeqCst);
         self.sweep_all().unwrap();
+    }
+
+    /// As when the store opens.
+    pub(crate) fn convert_released(&self) {
+        convert_history(&self.db).unwrap();
     }
 
     fn without_reference(&self, row: &[u8]) -> Vec<u8> {
@@ -58,7 +60,6 @@ impl RocksState {
             }
             Ok(())
         };
-        released::walk(&self.db, start, &mut add).unwrap();
         let runs = (vec![RUN], vec![RUN + 1]);
         each_page(&self.db, runs, |_, page| each_version(page, &mut add)).unwrap();
         versions
@@ -72,7 +73,7 @@ fn put_in_order_of_time(batch: &mut WriteBatch, versions: &Versions) {
         let place = [&end.to_be_bytes(), &key[..]].concat();
         let bytes = 2 + place.len() + 2 + row.len();
         if bytes > PAGE_BYTES_MAX / 2 {
-            batch.put(history_key(HISTORY, *end, key), row);
+            batch.put([&[SINGLE], &place[..]].concat(), row);
             continue;
         }
         if page.len() + bytes > PAGE_BYTES_MAX {
@@ -82,7 +83,7 @@ fn put_in_order_of_time(batch: &mut WriteBatch, versions: &Versions) {
             page.extend_from_slice(&(field.len() as u16).to_be_bytes());
             page.extend_from_slice(field);
         }
-        page_key = history_key(PAGE, *end, key);
+        page_key = [&[PAGE], &place[..]].concat();
     }
     if !page.is_empty() {
         batch.put(page_key, page);

@@ -5,7 +5,7 @@
 //! those segments get no new references. Nothing is counted durably, so a crash loses only the work of
 //! one sweep.
 //!
-//! The same pass moves the large values of a store from before protocol 14 into segments.
+//! The same pass moves large values that RocksDB itself still holds into segments.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering;

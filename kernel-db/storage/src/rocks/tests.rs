@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use bytes::Bytes;
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel};
 
-use super::keys::{HISTORY, META, NEWEST, PAGE, current_key, decode_meta, decode_row, newest_key};
+use super::keys::{META, NEWEST, RUN, current_key, decode_meta, decode_row, newest_key};
+use super::released::{PAGE, SINGLE};
 use super::rows::each;
-use super::shared::BLOB_BYTES_MIN;
 use super::{RocksShared, RocksState};
 use crate::fake_tests::{IDENTITY, copy_dir, ended};
 use crate::memory::MemState;
@@ -225,8 +225,55 @@ fn rewriting_entry(index: u64) -> AppliedEntry {
     entry
 }
 
+fn records(state: &RocksState, space: u8) -> usize {
+    let mut records = 0;
+    let count = |_: &[u8], _: &[u8]| {
+        records += 1;
+        Ok(())
+    };
+    each(&state.db, space, count).unwrap();
+    records
+}
+
 #[test]
-fn released_history_is_read_beside_later_runs_until_it_has_expired() {
+fn a_conversion_of_released_history_continues_after_a_crash() {
+    let dir = tempfile::tempdir().unwrap();
+    let shared = RocksShared::new(8 << 20, 4 << 20);
+    let open = || RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
+    let entries: Vec<AppliedEntry> = (1..=300).map(rewriting_entry).collect();
+    let fake = MemState::new();
+    fake.apply(&entries).unwrap();
+    let real = open();
+    real.apply(&entries).unwrap();
+    real.rewrite_as_released();
+    // The single versions are converted, and the pages are not yet.
+    let mut pages = Vec::new();
+    let collect = |record: &[u8], page: &[u8]| {
+        pages.push((record.to_vec(), page.to_vec()));
+        Ok(())
+    };
+    each(&real.db, PAGE, collect).unwrap();
+    for (record, _) in &pages {
+        real.db.delete(record).unwrap();
+    }
+    real.convert_released();
+    assert!(records(&real, RUN) > 0 && !pages.is_empty());
+    for (record, page) in &pages {
+        real.db.put(record, page).unwrap();
+    }
+    real.db.flush().unwrap();
+    drop(real);
+
+    let real = open();
+    assert_eq!(records(&real, PAGE), 0);
+    for ts in (900..4100).step_by(59) {
+        assert_eq!(rows_at(&real, ts), rows_at(&fake, ts), "at {ts}");
+    }
+    assert!(ended(&real, 0) == ended(&fake, 0));
+}
+
+#[test]
+fn released_history_is_converted_and_read_beside_later_runs_until_it_has_expired() {
     for files in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let shared = RocksShared::new(8 << 20, 4 << 20);
@@ -245,22 +292,12 @@ fn released_history_is_read_beside_later_runs_until_it_has_expired() {
             fake.apply(some).unwrap();
             if number == 4 {
                 real.rewrite_as_released();
+                assert!(records(&real, SINGLE) > 0 && records(&real, PAGE) > 1);
             }
         }
         let real = open();
-        let records = |space| {
-            let mut records = 0;
-            let count = |_: &[u8], value: &[u8]| {
-                assert!(space == HISTORY || value.len() < BLOB_BYTES_MIN as usize);
-                records += 1;
-                Ok(())
-            };
-            each(&real.db, space, count).unwrap();
-            records
-        };
-        let (single, pages) = (records(HISTORY), records(PAGE));
+        assert_eq!((records(&real, SINGLE), records(&real, PAGE)), (0, 0));
         assert!(fake.history().len() > 1800);
-        assert!(single > 0 && pages > 1, "{single} and {pages} records");
         for dropped in [0, 3333, 7000] {
             real.drop_history(dropped).unwrap();
             fake.drop_history(dropped).unwrap();
@@ -270,12 +307,12 @@ fn released_history_is_read_beside_later_runs_until_it_has_expired() {
             let first = ended(&fake, dropped);
             assert!(ended(&real, dropped) == first, "after {dropped}");
         }
-        assert_eq!((records(HISTORY), records(PAGE)), (0, 0));
+        assert_eq!(records(&real, RUN), 0);
     }
 }
 
 #[test]
-fn a_cursor_in_order_of_time_starts_the_walk_again() {
+fn a_walk_continues_behind_its_cursor() {
     let dir = tempfile::tempdir().unwrap();
     let real = RocksState::open(dir.path(), &RocksShared::new(1 << 20, 1 << 20), IDENTITY).unwrap();
     real.apply(&Vec::from_iter((1..=9).map(busy_entry)))
@@ -287,8 +324,6 @@ fn a_cursor_in_order_of_time_starts_the_walk_again() {
     };
     let all = walk(&[]);
     assert_eq!(walk(&all[1].cursor(5)), all[2..]);
-    let by_time = [&all[1].end.to_be_bytes(), &all[1].key[..]].concat();
-    assert_eq!(walk(&by_time), all);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! What a log entry holds in place of data that is in a segment.
 //!
 //! The entry's `context` marks it as a reference. Its data is the segment, the offset, the length and
-//! the checksum of the real data, as four u64. Since protocol 15, the cuts between the data's
+//! the checksum of the real data, as four u64. Optionally, the cuts between the data's
 //! [pieces](super::pieces) follow, each a u32.
 
 use bytes::{Buf, Bytes};
@@ -14,7 +14,7 @@ use kernel_base::error::Result;
 
 /// The segment was synced before the entry was appended.
 const SYNCED: &[u8] = b"segment";
-/// Since protocol 15. The entry may have reached the disk before its data.
+/// The entry may have reached the disk before its data.
 const UNSYNCED: &[u8] = b"unsynced segment";
 /// The numbers of these fields in the protobuf message `Entry`.
 const DATA_FIELD: u32 = 4;

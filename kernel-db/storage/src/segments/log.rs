@@ -32,15 +32,12 @@ const UNSYNCED_ENTRY_BYTES_MIN: usize = 16 << 10;
 const SLACK_BYTES: u64 = 1 << 20;
 
 /// Returns the positions in an entry's data at which its large values begin and end, in order.
-pub type FindCuts = Box<dyn Fn(&[u8]) -> Vec<u32> + Send + Sync>;
+pub type FindCuts = fn(&[u8]) -> Vec<u32>;
 
 pub struct SegmentLogOptions {
     /// Entries of this size go to segments, in an append with a sync and in one without.
     pub entry_bytes_min: usize,
     pub unsynced_entry_bytes_min: usize,
-    /// False while an earlier release, which knows no unsynced references, may open the log.
-    pub allows_unsynced: Box<dyn Fn() -> bool + Send + Sync>,
-    /// It must find none while an earlier release may open the log.
     pub find_cuts: FindCuts,
     pub segment_bytes: u64,
     pub placed: Arc<Placed>,
@@ -52,8 +49,7 @@ impl Default for SegmentLogOptions {
         Self {
             entry_bytes_min: ENTRY_BYTES_MIN,
             unsynced_entry_bytes_min: UNSYNCED_ENTRY_BYTES_MIN,
-            allows_unsynced: Box::new(|| false),
-            find_cuts: Box::new(|_| Vec::new()),
+            find_cuts: |_| Vec::new(),
             segment_bytes: SEGMENT_BYTES,
             placed: Arc::default(),
             injected: Injection::default(),
@@ -140,7 +136,7 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
         let is_large = if sync {
             bytes >= options.entry_bytes_min
         } else {
-            bytes >= options.unsynced_entry_bytes_min && (options.allows_unsynced)()
+            bytes >= options.unsynced_entry_bytes_min
         };
         is_large && entry.context.is_empty()
     }

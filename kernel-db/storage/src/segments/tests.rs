@@ -53,7 +53,7 @@ impl Node {
         let shared = RocksShared::new(8 << 20, 4 << 20);
         let options = SegmentLogOptions {
             placed: shared.placed(),
-            find_cuts: Box::new(|data| (BLOCK as u32..data.len() as u32).step_by(BLOCK).collect()),
+            find_cuts: |data| (BLOCK as u32..data.len() as u32).step_by(BLOCK).collect(),
             ..SegmentLogOptions::default()
         };
         std::fs::create_dir(dir.path().join("log")).unwrap();
@@ -259,6 +259,7 @@ fn the_values_of_a_released_store_move_into_segments() {
     let mut node = Node::new();
     node.write(0..40, false);
     node.state.rewrite_as_released();
+    node.state.convert_released();
     assert_eq!(segments(node.dir.path()), []);
     node.delete(0..1);
     node.state.reclaim().unwrap();

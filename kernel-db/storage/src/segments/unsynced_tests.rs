@@ -17,15 +17,14 @@ const LARGE: usize = 20_000;
 
 type Log = SegmentLog<EngineLog, DiskSegments>;
 
-fn open(dir: &Path, allows_unsynced: bool) -> Result<Log> {
+fn open(dir: &Path) -> Result<Log> {
     let inner = Arc::new(EngineLog::open(
         dir,
         &EngineLogOptions::default(),
         IDENTITY,
     )?);
     let options = SegmentLogOptions {
-        allows_unsynced: Box::new(move || allows_unsynced),
-        find_cuts: Box::new(|_| vec![50, 10_000]),
+        find_cuts: |_| vec![50, 10_000],
         ..SegmentLogOptions::default()
     };
     Log::open(Arc::clone(&inner), inner.segments().unwrap(), options)
@@ -55,7 +54,7 @@ fn segments(dir: &Path) -> Vec<PathBuf> {
 
 /// Group 1 has three large entries, and group 2 a small one after each. The first pair is synced.
 fn running_log(dir: &Path) -> Log {
-    let log = open(dir, true).unwrap();
+    let log = open(dir).unwrap();
     for index in 1..=3 {
         append(&log, 1, index, LARGE);
         append(&log, 2, index, 10);
@@ -86,7 +85,7 @@ fn a_log_ends_before_the_first_entry_whose_segment_is_torn() {
         let mut bytes = fs::read(segment).unwrap();
         damage(&mut bytes);
         fs::write(segment, bytes).unwrap();
-        let log = open(&crashed, true).unwrap();
+        let log = open(&crashed).unwrap();
         // Both groups end at the same place, as a decision must not outlive its prepare (I12).
         assert_eq!([1, 2].map(|group| log.load(group).unwrap().1), [last; 2]);
         for entry in log.entries(1, 1, last + 1, u64::MAX).unwrap() {
@@ -108,7 +107,7 @@ fn damage_of_a_synced_segment_is_reported_and_cuts_nothing() {
     // Only the log's own records still say what was synced.
     fs::remove_file(crashed.join("synced")).unwrap();
     fs::remove_file(&segments(&crashed)[0]).unwrap();
-    let log = open(&crashed, true).unwrap();
+    let log = open(&crashed).unwrap();
     assert_eq!(log.load(2).unwrap().1, 4);
     assert_eq!(log.entries(1, 3, 4, 1).unwrap_err().sqlstate(), "XX001");
 }
@@ -124,14 +123,6 @@ fn the_removal_of_a_segment_does_not_make_its_entries_look_torn() {
     assert_eq!(segments(&running).len(), 0);
     let crashed = dir.path().join("crashed");
     copy_dir(&running, &crashed);
-    let log = open(&crashed, true).unwrap();
+    let log = open(&crashed).unwrap();
     assert_eq!([1, 2].map(|group| log.load(group).unwrap().1), [4, 3]);
-}
-
-#[test]
-fn entries_stay_whole_while_an_earlier_release_may_open_the_log() {
-    let dir = tempfile::tempdir().unwrap();
-    let log = open(dir.path(), false).unwrap();
-    append(&log, 1, 1, LARGE);
-    assert_eq!(segments(dir.path()).len(), 0);
 }
