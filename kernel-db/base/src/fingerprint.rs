@@ -1,9 +1,9 @@
 //! Identifies who sent a request with an id, and what it asked for (I11).
 //!
-//! A partition stores the fingerprint as a trailer of the request's response. Older nodes ignore the
-//! trailer: they do not read past the end of a result, and in a stored error it is an unknown
-//! protobuf field. A response without a trailer never ends in 0xff, because its last field is UTF-8
-//! text or a varint.
+//! A partition stores the fingerprint as a trailer of the request's response. A reader of the
+//! response ignores the trailer: it does not read past the end of a result, and in a stored error the
+//! trailer is an unknown protobuf field. A response without a trailer never ends in 0xff, because its
+//! last field is UTF-8 text or a varint.
 
 use bytes::Bytes;
 

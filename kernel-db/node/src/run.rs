@@ -222,10 +222,7 @@ async fn stop_loops(loops: &Loops, data_dir: &Path) -> Result<bool> {
         .ask_each(all(), |running: Rc<RunningLoop>| running.flush())
         .await;
     flushed.into_iter().collect::<Result<()>>()?;
-    loops
-        .node
-        .changes
-        .save(data_dir, loops.node.versions.get().active);
+    loops.node.changes.save(data_dir);
     Ok(!complete.contains(&false))
 }
 

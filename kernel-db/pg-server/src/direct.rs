@@ -170,7 +170,7 @@ impl Reader {
         let (queue, info) = (&self.queue, &self.info);
         let prepared = self.prepared.get(messages.bind.statement)?;
         let StatementKind::Query(statement) = &prepared.kind else {
-            return self.await_all_direct(prepared, messages);
+            return None;
         };
         let has_room = queue.has_room()
             && queue.share.has_room(messages.bytes)
@@ -207,44 +207,6 @@ impl Reader {
             call: Some(call),
             bytes: messages.bytes,
             ..Part::default()
-        });
-        Some(())
-    }
-
-    /// A consumer that replies to each result sends `AWAIT ALL` behind each of its calls.
-    fn await_all_direct(
-        &self,
-        prepared: &PreparedStatement,
-        mut messages: Messages<'_>,
-    ) -> Option<()> {
-        let queue = &self.queue;
-        let is_await_all = matches!(&prepared.kind, StatementKind::Utility(p) if p.is_await_all());
-        if !is_await_all || !queue.has_room() || !queue.share.has_room(messages.bytes) {
-            return None;
-        }
-        let columns = prepared.shape.columns.clone();
-        let count = columns.as_deref()?.len();
-        let call = Call {
-            formats: Formats::from_codes(messages.bind.result_formats, count, "").ok()?,
-            columns,
-            describe: messages.describe,
-            context: self.info.context(),
-        };
-        let mut params = Vec::new();
-        read_params(
-            &mut messages.bind,
-            None,
-            prepared,
-            &call.context,
-            &mut params,
-        )?;
-        let awaited = standing::await_all(self, &params).ok()?;
-        self.busy(Arc::clone(&prepared.sql));
-        queue.share.take(messages.bytes);
-        queue.push(Part {
-            awaited: Some(awaited),
-            bytes: messages.bytes,
-            ..call.into_part()
         });
         Some(())
     }

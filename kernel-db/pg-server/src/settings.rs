@@ -24,8 +24,7 @@ pub const NEW_REQUEST: &str = "dbos.new_request";
 /// Setting that shows the client's session (I11); given by startup options only.
 pub const SESSION: &str = "dbos.session";
 
-/// A client that sets this to W awaits no id below N - W + 1 when it sends request N. It is a custom
-/// setting, which older nodes accept and ignore.
+/// A client that sets this to W awaits no id below N - W + 1 when it sends request N.
 pub const WINDOW: &str = "dbos_client.window";
 
 /// By lower-case name.

@@ -31,8 +31,7 @@ pub struct Control {
     /// The number of [`Rewrite`] commands so far.
     #[prost(uint64, tag = "6")]
     pub rewrites: u64,
-    /// A leader of an earlier release drops this field when it writes the row. Read it through
-    /// [`Control::removed_writers`].
+    /// A stored row may lack this field. Read it through [`Control::removed_writers`].
     #[prost(message, optional, tag = "20")]
     writers: Option<Writers>,
 }

@@ -20,7 +20,6 @@ use bytes::Bytes;
 use super::change_file::{self, Entry, Part, Reader};
 use kernel_api::records::changes::{Buffered, Change, ChangeRequest, Position, Subscription};
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_sql::backup::may_be_restored;
 use kernel_storage::{AppliedEntry, ApplyObserver, Op, PURGE_KEY, StateMeta, StateStore};
 
@@ -186,12 +185,12 @@ impl ChangeBuffer {
         (offset == 0).then(|| (page.into(), Some(position)))
     }
 
-    /// Call it after the node's last apply. `protocol` is the active version. Erased values must not
-    /// return to the disk, so a reader that is behind a purge gets a gap.
-    pub fn save(&self, data_dir: &Path, protocol: u32) {
+    /// Call it after the node's last apply. Erased values must not return to the disk, so a reader
+    /// that is behind a purge gets a gap.
+    pub fn save(&self, data_dir: &Path) {
         let now = Instant::now();
         let contents = &mut *self.unexpired(now);
-        if contents.readers.is_empty() || !Format::ChangeFile.is_writable(protocol) {
+        if contents.readers.is_empty() {
             return;
         }
         for tail in contents.tails.values_mut() {
@@ -424,7 +423,7 @@ mod tests {
         let buffer = ChangeBuffer::new(10_000);
         subscribe(&buffer, "a", 0);
         (1..=3).for_each(|index| apply(&buffer, index, 10));
-        buffer.save(dir.path(), Format::ChangeFile.since());
+        buffer.save(dir.path());
         let file = std::fs::read(dir.path().join("CHANGES")).unwrap();
         let restarted = ChangeBuffer::new(10_000);
         restarted.load(dir.path());

@@ -131,7 +131,7 @@ impl Evidence {
         self.marks.get(&partner).copied().unwrap_or_default()
     }
 
-    /// True if the replica ends under protocol 14, so that its partners have marked what it lacks.
+    /// True if the replica has marks, so that its partners have marked what it lacks. Old data has none.
     pub fn has_marks(&self) -> bool {
         !self.marks.is_empty()
     }

@@ -38,8 +38,8 @@ pub fn advanced(replicas: &[Replica], cut: u64) -> Result<BTreeMap<Bytes, Sequen
         let key = sequence_key(sequence.id);
         let stored = replicas[GROUP].store.get(&key)?.map(|row| row.value);
         let stored = SequenceRow::from_bytes(stored.as_ref())?;
-        // Without a row, a sequence of release 46ffae7 follows the counters of all partitions.
-        if sequence.cycle || sequence.striped && stored.is_none() {
+        // Without a row, a sequence with counters follows those of all partitions.
+        if sequence.cycle || sequence.has_counters() && stored.is_none() {
             continue;
         }
         let initial = Position {

@@ -19,7 +19,6 @@ use kernel_base::branch::Branch;
 use kernel_base::branch::reads::ReadLog;
 use kernel_base::branch::registry::{Kind, Mark, Record};
 use kernel_base::error::Result;
-use kernel_base::format::Format;
 use kernel_base::transaction::{Budget, Store};
 use kernel_host::tasks::unbox;
 use kernel_replication::txn_manager::{Body, Isolation, Job, may_pass};
@@ -132,17 +131,11 @@ impl Branches {
         .await
     }
 
-    /// False until an upgrade has finished.
-    pub fn may_write_marks(&self) -> bool {
-        let node = &self.snapshots.cluster.event_loop.loops().node;
-        Format::BranchMarks.is_writable(node.versions.get().active)
-    }
-
     /// Stores [`Mark::Locks`] before a program's first lock, in a transaction of its own. The mark
     /// therefore outlives a rollback, and a node that loses its log of reads.
     pub async fn mark_locks(&self, branch: Branch, deadline: Instant) -> Result<()> {
         let log = ReadLog::find(branch).filter(|log| !log.is_marked.load(Ordering::Relaxed));
-        let Some(log) = log.filter(|_| self.may_write_marks()) else {
+        let Some(log) = log else {
             return Ok(());
         };
         let mark = move |store: &mut dyn Store, _| Mark::Locks.set(branch, store);

@@ -8,16 +8,11 @@ use tokio::time::Instant;
 use super::{Cluster, MaintenanceWork};
 use crate::protocol::{HeartbeatRequest, maintain};
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_base::heartbeats::{Request, Subject};
 
 impl Cluster {
-    /// The time of the subject's last heartbeat. None until all nodes hold heartbeats.
-    pub async fn heartbeat(&self, group: u32, request: Request) -> Result<Option<i64>> {
-        let active = self.event_loop.loops().node.versions.get().active;
-        if !Format::Heartbeats.is_writable(active) {
-            return Ok(None);
-        }
+    /// The time of the subject's last heartbeat.
+    pub async fn heartbeat(&self, group: u32, request: Request) -> Result<i64> {
         let work = MaintenanceWork {
             txn: Arc::new(request),
             wire: maintain::Work::Heartbeat(HeartbeatRequest {
@@ -32,7 +27,7 @@ impl Cluster {
         let reply = self.maintain(group, &work, deadline).await?;
         let time = reply.first_chunk();
         let time = time.ok_or_else(|| Error::internal("a heartbeat's reply has no time"))?;
-        Ok(Some(i64::from_le_bytes(*time)))
+        Ok(i64::from_le_bytes(*time))
     }
 }
 

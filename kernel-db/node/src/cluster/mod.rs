@@ -167,11 +167,11 @@ impl Cluster {
             passes_large,
         });
         let (node, promise) = self.ask_leader(group, body, deadline).await?;
-        let (applied, busy) = match promise {
-            answer::Body::Reply(reply) => replicas::number_and_tables(&reply).unwrap_or_default(),
-            // A node of an earlier version.
-            _ => Default::default(),
+        let promised = match promise {
+            answer::Body::Reply(reply) => replicas::number_and_tables(&reply),
+            _ => None,
         };
+        let (applied, busy) = promised.ok_or_else(|| unexpected_response(node))?;
         let here = (self.event_loop.store(group)).filter(|_| node == self.config.node_id);
         let far = Source::Node(Far { node, applied });
         Ok((here.map_or(far, |store| Source::Here(store)), busy))
@@ -201,7 +201,7 @@ impl Cluster {
             answer::Body::Reply(reply) => replicas::number_and_tables(&reply),
             _ => None,
         };
-        newest.ok_or_else(|| Error::internal(format!("node {node} sent an unexpected response")))
+        newest.ok_or_else(|| unexpected_response(node))
     }
 
     /// Forgets the hints for groups that have a replica here, because they may predate a move.
@@ -412,4 +412,8 @@ fn leader_in(detail: &str) -> Option<u64> {
         .find(|s| !s.is_empty())?
         .parse()
         .ok()
+}
+
+fn unexpected_response(node: u64) -> Error {
+    Error::internal(format!("node {node} sent an unexpected response"))
 }

@@ -8,7 +8,6 @@ use prost::Message as _;
 use super::{Cluster, Leader};
 use crate::protocol::{Transact, call};
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_host::peers::OnLoss;
 use kernel_replication::txn::messages::{OverlayRequest, OverlayResponse};
 use kernel_replication::txn_manager::{Host, Task, TxnManager, gone};
@@ -20,12 +19,8 @@ impl Cluster {
         let loops = self.event_loop.loops();
         let node = match self.leader_of(group) {
             Leader::Here => self.config.node_id,
-            Leader::Node(node)
-                if Format::ShortReads.is_writable(loops.node.versions.get().active) =>
-            {
-                node
-            }
-            Leader::Node(_) | Leader::Unknown => return None,
+            Leader::Node(node) => node,
+            Leader::Unknown => return None,
         };
         Some(Host {
             node,

@@ -11,7 +11,6 @@ use futures::future::join_all;
 
 use super::EventLoop;
 use crate::protocol::{answer, call};
-use kernel_base::format::Format;
 use kernel_host::peers::{OnLoss, Peers};
 
 /// A node that stays silent for this long may have one.
@@ -20,9 +19,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(400);
 /// `retained` is the time from a snapshot to the deadline that it sets.
 pub(super) async fn end_if_unused(event_loop: Rc<EventLoop>, peers: Rc<Peers>, retained: Duration) {
     let asked = Instant::now();
-    if event_loop.loops().node.open_snapshots.has_any(asked)
-        || !others_have_none(&event_loop, &peers).await
-    {
+    if event_loop.loops().node.open_snapshots.has_any(asked) || !others_have_none(&peers).await {
         return;
     }
     for group in event_loop.groups().values() {
@@ -32,12 +29,8 @@ pub(super) async fn end_if_unused(event_loop: Rc<EventLoop>, peers: Rc<Peers>, r
     }
 }
 
-async fn others_have_none(event_loop: &EventLoop, peers: &Peers) -> bool {
+async fn others_have_none(peers: &Peers) -> bool {
     let nodes = peers.nodes();
-    let active = event_loop.loops().node.versions.get().active;
-    if !nodes.is_empty() && !Format::OpenSnapshots.is_writable(active) {
-        return false;
-    }
     let has_none = async |node| {
         let response = peers.call(node, call::Body::HasOpenSnapshot(true), OnLoss::Retry);
         matches!(response.await, Ok(Ok(answer::Body::Reply(reply))) if reply[..] == [0])

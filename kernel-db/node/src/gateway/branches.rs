@@ -23,7 +23,7 @@ use crate::cluster::{MAINTENANCE_TIMEOUT, Reach};
 use crate::protocol::{Execute, answer};
 use kernel_base::branch::reads::ReadLog;
 use kernel_base::branch::registry::{HOME, Kind, Record};
-use kernel_base::branch::{BRANCH, LockKind, ended};
+use kernel_base::branch::{BRANCH, ended};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
 use kernel_host::tasks::spawn_local;
@@ -193,12 +193,6 @@ impl BranchGateways {
     async fn store_reads(&self, open: &OpenBranch) -> Result<()> {
         let (branch, catalog) = (open.record.branch, self.trunk.schema.catalog());
         let mut tables = ReadLog::open(branch).tables();
-        if !self.trunk.schema.branches.may_write_marks() {
-            tables.retain(|reads| LockKind::of(reads).is_none());
-            tables
-                .iter_mut()
-                .for_each(|reads| reads.is_reported = false);
-        }
         tables
             .iter_mut()
             .for_each(|reads| hide_personal_keys(&catalog, reads));

@@ -6,7 +6,6 @@ use std::time::Duration;
 use super::Gateway;
 use super::plans::CachedPlan;
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_sql::prepare::{Kind, Prepared, Route};
 use kernel_sql::{Value, codec};
 
@@ -57,7 +56,7 @@ impl Gateway {
                 }
                 continue;
             }
-            match self.route(&plan.prepared, params)? {
+            match plan.prepared.route(params)? {
                 Route::Anywhere => anywhere |= changes,
                 // Nearly all: no list for it.
                 Route::Slot(slot)
@@ -92,16 +91,6 @@ impl Gateway {
             1 if !self.is_long_read(plans) => Target::Group(groups[0]),
             _ => Target::Read(groups),
         })
-    }
-
-    /// The statement's own route, if every leader can follow that.
-    #[inline]
-    fn route(&self, prepared: &Prepared, params: &[Value]) -> Result<Route> {
-        let active = || self.event_loop.loops().node.versions.get().active;
-        if prepared.inserts_unnested_keys() && !Format::UnnestedKeys.is_writable(active()) {
-            return Ok(Route::AllWrite);
-        }
-        prepared.route(params)
     }
 
     /// True if a statement for `group` should run as a batch plan at a snapshot, because it aggregates

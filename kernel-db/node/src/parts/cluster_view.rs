@@ -173,6 +173,7 @@ impl SystemTables for ClusterView {
 
     fn heartbeat(&self, partition: u32, request: heartbeats::Request) -> Result<Option<i64>> {
         self.ask(async move |parts| parts.cluster.heartbeat(partition + 1, request).await)
+            .map(Some)
     }
 
     fn change_mark(&self, subject: &str) -> Result<Option<i64>> {

@@ -33,9 +33,6 @@ pub use statistics::VERSIONS;
 /// A node that takes longer is shown as not alive.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Of `dbos.nodes`.
-const NODE_COLUMNS: usize = 7;
-
 /// What one node knows of a partition: input of `dbos.partitions`, not a table of its own.
 const LEADERS: &str = "leaders";
 
@@ -145,10 +142,6 @@ impl ClusterStatus {
             for node in known.iter().filter(|n| !statuses.contains_key(&n.id)) {
                 nodes.push(self.node_row(node, false));
             }
-            // A node of an earlier version does not know the last.
-            nodes
-                .iter_mut()
-                .for_each(|r| r.resize(NODE_COLUMNS, Value::Null));
             nodes.sort_by_key(|r| number(&r[0]));
             rows.insert("nodes".into(), nodes);
             if let Some(activity) = rows.get_mut(ACTIVITY) {
@@ -162,7 +155,7 @@ impl ClusterStatus {
         })
     }
 
-    /// This node's part of `tables`; of all if none is named, as nodes of an earlier version ask.
+    /// This node's part of `tables`.
     pub fn node_status(&self, tables: Vec<String>) -> LocalBoxFuture<'_, NodeStatus> {
         Box::pin(async move {
             let mut status = self.loop_status(&tables);
@@ -192,7 +185,7 @@ impl ClusterStatus {
         }
         let is_of_clients = |table: &String| matches!(&**table, "sessions" | "statements");
         // There may be thousands, and clients look for leaders again and again.
-        let (sessions, statements) = match tables.is_empty() || tables.iter().any(is_of_clients) {
+        let (sessions, statements) = match tables.iter().any(is_of_clients) {
             true => self.client_rows(),
             false => Default::default(),
         };

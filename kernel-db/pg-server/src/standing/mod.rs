@@ -30,7 +30,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_types::codec::value::{take_bytes, take_count, take_len};
 pub(crate) use push::{PUSH_MESSAGE, take_control, write_pushed};
 pub use statements::cannot_stand;
-pub(crate) use statements::{await_all, columns, plan, run};
+pub(crate) use statements::{columns, plan, run};
 pub(crate) use values::Spliced;
 
 /// Where the results of a standing call begin.

@@ -118,7 +118,7 @@ pub(crate) async fn run(
 
 /// Grants the credits that the parameters of `AWAIT ALL` name. It skips unknown names, because a
 /// call may have ended meanwhile.
-pub(crate) fn await_all(reader: &Reader, params: &[Value]) -> Result<Awaited> {
+fn await_all(reader: &Reader, params: &[Value]) -> Result<Awaited> {
     let items = |at: usize| match params.get(at) {
         Some(Value::Array { items, .. }) => &items[..],
         _ => &[],

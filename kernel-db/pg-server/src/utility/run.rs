@@ -25,10 +25,6 @@ pub(crate) struct Planned {
 }
 
 impl Planned {
-    pub(crate) fn is_await_all(&self) -> bool {
-        matches!(self.utility, Utility::Standing(Standing::AwaitAll))
-    }
-
     pub(crate) fn shape(&self) -> Shape {
         let params = self.query.as_ref().map(|q| q.params.as_slice().into());
         Shape {

@@ -53,7 +53,7 @@ pub struct PreparedRecord {
     /// What it writes is in staged rows.
     #[prost(bool, tag = "5")]
     pub staged: bool,
-    /// The places of the writes whose value is a patch, in ascending order. Since protocol 14.
+    /// The places of the writes whose value is a patch, in ascending order.
     #[prost(uint32, repeated, tag = "6")]
     pub patched: Vec<u32>,
 }

@@ -7,7 +7,7 @@
 //!
 //! In each partition, a session id belongs to the user and database that have used it first. Any
 //! other owner's requests are stored under a key that is derived from the id and that owner. The
-//! first owner keeps the plain id, so that its retry finds a response that an older node has stored.
+//! first owner keeps the plain id.
 //!
 //! A request may name the oldest id that its client still awaits. Its entry then releases the older
 //! outcomes: their bytes are dropped, and their ids stay, so that they never run again.

@@ -323,7 +323,7 @@ pub struct LookUp {
     pub session: Bytes,
     #[prost(uint64, tag = "2")]
     pub number: u64,
-    /// The trailer of the request's fingerprint, or empty. Older nodes ignore it.
+    /// The trailer of the request's fingerprint, or empty.
     #[prost(bytes = "bytes", tag = "3")]
     pub fingerprint: Bytes,
 }

@@ -254,12 +254,12 @@ impl Change<'_> {
     }
 
     /// True if all nodes read the format.
-    pub(super) fn may_write(&self, format: Format) -> bool {
+    pub fn may_write(&self, format: Format) -> bool {
         format.is_writable(self.access.protocol)
     }
 
     /// 0A000 while an upgrade keeps `what` from being stored.
-    pub(super) fn require_format(&self, format: Format, what: &str) -> Result<()> {
+    pub fn require_format(&self, format: Format, what: &str) -> Result<()> {
         if self.may_write(format) {
             return Ok(());
         }

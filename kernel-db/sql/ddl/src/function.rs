@@ -11,7 +11,6 @@ use super::options::function_options;
 use crate::constants::fixed;
 use crate::types::result_columns;
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::{bind_default, stored};
 use kernel_sql_engine::catalog::{
@@ -38,7 +37,6 @@ pub(super) fn create_procedure(
     change: &mut Change<'_>,
     create: &ast::CreateFunction,
 ) -> Result<()> {
-    change.require_format(Format::Procedures, "CREATE PROCEDURE")?;
     let is_output = |arg: &ast::OperateFunctionArg| {
         matches!(arg.mode, Some(ast::ArgMode::Out | ast::ArgMode::InOut))
     };
@@ -201,9 +199,6 @@ fn function_def(
     def.options.variadic = is_variadic(create, &def)?;
     def.options.is_trigger = is_trigger(create, &def)?;
     def.check_polymorphic_result()?;
-    if def.is_polymorphic() {
-        change.require_format(Format::PolymorphicFunctions, "a polymorphic function")?;
-    }
     if let Some(CreateFunctionBody::Return(_)) = create.function_body {
         if def.is_polymorphic() {
             let message =
@@ -211,7 +206,7 @@ fn function_def(
             return Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
         }
         def.body = fixed(change, def.body.clone(), Place::Body(&def))?;
-        def.options.has_fixed_body = change.may_write(Format::FixedFunctionBody);
+        def.options.has_fixed_body = true;
     }
     for clause in &mut def.options.settings {
         *clause = checked_clause(change, clause)?;

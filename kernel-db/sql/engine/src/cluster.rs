@@ -98,7 +98,7 @@ pub trait SystemTables: Send + Sync {
     fn change_journal(&self, partition: u32, action: Action) -> Result<()>;
 
     /// Sends a request to the leader of a partition, and returns its time in microseconds. None
-    /// while a node of the previous release may lead.
+    /// in a database without leaders.
     fn heartbeat(&self, _partition: u32, _: heartbeats::Request) -> Result<Option<i64>> {
         Ok(None)
     }

@@ -243,11 +243,6 @@ impl Prepared {
             if !insert.rules.triggers.is_empty() || self.snapshot.is_some())
     }
 
-    /// True if its route relies on the leader to check the partition of each inserted row.
-    pub fn inserts_unnested_keys(&self) -> bool {
-        self.dependencies.has(Flag::UNNESTED_KEYS)
-    }
-
     /// True if a run may find that it needs a partition beyond its route.
     pub fn may_leave_route(&self) -> bool {
         self.routing.may_leave()

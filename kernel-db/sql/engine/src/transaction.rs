@@ -29,11 +29,6 @@ static VERSION_KEY: [u8; 12] = {
     key
 };
 
-/// The row of the system group that holds the whole catalogue, up to store format 5.
-pub fn legacy_catalog_key() -> Bytes {
-    meta_key(b"catalog")
-}
-
 /// The row of the system group's store that holds the nodes and where every group's replicas are.
 pub fn topology_key() -> Bytes {
     meta_key(b"topology")

@@ -30,8 +30,6 @@ pub struct Database {
     pub wall_us: i64,
     /// How long the rows that TRUNCATE removes stay.
     pub history_s: u64,
-    /// The active protocol version. By default every format may be stored.
-    pub protocol: u32,
     /// The context of statements that may change the schema.
     pub context: Option<Arc<Context>>,
     /// The context of all other statements.
@@ -51,7 +49,6 @@ impl Database {
             steps_max,
             wall_us,
             history_s: 0,
-            protocol: u32::MAX,
             context: None,
             settings: None,
             seed: 0,

@@ -8,8 +8,8 @@ pub fn has_marks(printed: &str) -> bool {
     printed.contains('\0')
 }
 
-/// The printed query of a view or a policy in PostgreSQL's syntax, without the marks. Release 0.1.0
-/// stored the marks, and [`parse_query`] reads both forms.
+/// The printed query of a view or a policy in PostgreSQL's syntax, without the marks. A stored
+/// text may have them, and [`parse_query`] reads both forms.
 pub fn query_text(printed: String) -> String {
     if !has_marks(&printed) {
         return printed;

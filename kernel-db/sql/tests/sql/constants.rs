@@ -116,15 +116,14 @@ fn only_a_released_enum_hides_a_built_in_type() {
 }
 
 #[test]
-fn the_marks_of_protocol_15_are_stored_only_once_it_is_active() {
-    for protocol in [14, 15] {
-        let mut db = Database::with("CREATE TABLE t (k int PRIMARY KEY)");
-        db.protocol = protocol;
-        db.run("CREATE INDEX ON t ((k + 1)); CREATE FUNCTION one() RETURNS int RETURN 1")
-            .unwrap();
-        let stored = String::from_utf8(db.catalog.to_bytes().unwrap()).unwrap();
-        for mark in ["has_current_types", "has_fixed_body"] {
-            assert_eq!(stored.contains(mark), protocol == 15, "{mark}");
-        }
+fn new_indexes_and_functions_are_stored_with_their_marks() {
+    let db = Database::with(
+        "CREATE TABLE t (k int PRIMARY KEY);
+         CREATE INDEX ON t ((k + 1));
+         CREATE FUNCTION one() RETURNS int RETURN 1",
+    );
+    let stored = String::from_utf8(db.catalog.to_bytes().unwrap()).unwrap();
+    for mark in ["has_current_types", "has_default_style", "has_fixed_body"] {
+        assert!(stored.contains(&format!("\"{mark}\":true")), "{mark}");
     }
 }

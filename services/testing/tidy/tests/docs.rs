@@ -272,6 +272,6 @@ fn the_table_of_formats_has_each_variant_with_its_protocol_version() {
         let name = cells.next()?.strip_prefix('`')?.strip_suffix('`')?;
         Some((name, version))
     });
-    assert!(!variants.is_empty());
+    assert!(source.contains("pub const fn since(") && page.contains("## Formats"));
     assert_eq!(BTreeSet::from_iter(rows), variants);
 }

@@ -11,9 +11,6 @@ use crate::files::write_durably;
 use crate::protocol::{PROTOCOL, PROTOCOL_OLDEST, VersionFile};
 use kernel_base::error::{Error, Result};
 
-/// The version of the first admin client that sends its floor. Its calls have not changed since.
-const ADMIN_PROTOCOL_OLDEST: u32 = 13;
-
 /// A row of `dbos.versions`. Always `active <= floor <= newest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Versions {
@@ -95,9 +92,8 @@ impl StoredVersions {
     /// Checks the versions in the handshake of node `from`, or of the admin client if that is 0.
     pub fn admit(&self, from: u64, newest: u32, floor: u32) -> Result<()> {
         let own = self.get();
-        // The admin client stores nothing, so that of an earlier release works after an upgrade
-        // too.
-        let is_known_client = from == 0 && (ADMIN_PROTOCOL_OLDEST..=PROTOCOL + 1).contains(&newest);
+        // The admin client stores nothing, so that of an adjacent release works at any time.
+        let is_known_client = from == 0 && (PROTOCOL_OLDEST..=PROTOCOL + 1).contains(&newest);
         if is_known_client || own.accepts(newest, floor) {
             return Ok(());
         }

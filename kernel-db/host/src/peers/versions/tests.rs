@@ -51,8 +51,7 @@ fn the_admin_client_of_a_release_is_admitted_after_the_switch() {
     stored.raise(PROTOCOL, PROTOCOL).unwrap();
     let last = PROTOCOL - 1;
     assert!(stored.admit(0, last, last).is_ok());
-    assert!(stored.admit(0, 13, 13).is_ok());
-    assert!(stored.admit(0, 12, 0).is_err());
+    assert!(stored.admit(0, last - 1, last - 1).is_err());
     assert!(stored.admit(0, PROTOCOL + 2, PROTOCOL + 1).is_err());
     assert!(stored.admit(2, last, last).is_err());
 }

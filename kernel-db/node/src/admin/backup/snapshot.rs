@@ -12,7 +12,6 @@ use crate::admin::steps::on_thread;
 use crate::clients::audit;
 use crate::protocol::call;
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_host::clock::wall_us;
 use kernel_host::peers::OnLoss;
 use kernel_host::tasks::join_all;
@@ -35,11 +34,7 @@ impl Backups {
         let restored_id = restored.as_deref().unwrap_or_default();
         let digest = Sha256::digest(format!("owner of a store {id:032x} {restored_id}"));
         let name = digest[..16].iter().map(|byte| format!("{byte:02x}"));
-        let active = self.cluster.event_loop.loops().node.versions.get().active;
-        let name = Format::StoreOwner
-            .is_writable(active)
-            .then(|| name.collect::<String>());
-        vec![name.into(), restored.into()]
+        vec![name.collect::<String>().into(), restored.into()]
     }
 
     /// The row of `Step::Snapshot`. The catalogue has just been refreshed.

@@ -1,4 +1,4 @@
-//! A round of a short read: all that it needs from the leaders of one event loop (protocol 15).
+//! A round of a short read: all that it needs from the leaders of one event loop.
 
 use bytes::Bytes;
 

@@ -35,7 +35,7 @@ pub fn exported(catalog: &Catalog, next_id: u32) -> Catalog {
                 (database.restore, database.layout) = (None, None);
             }
             // `sequence_records` gives every sequence a row.
-            Object::Sequence(sequence) => Arc::make_mut(sequence).striped = false,
+            Object::Sequence(sequence) => Arc::make_mut(sequence).forget_counters(),
             Object::Table(table) => forget_history(Arc::make_mut(table)),
             Object::Role(role) => match exported_role(catalog, role) {
                 Some(exported) => *role = exported,

@@ -9,12 +9,11 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::view::{Definition, check, define};
 use kernel_sql_engine::catalog::{
-    AclKind, Catalog, ColumnDef, Dependencies, Flag, Meta, PG_TEMP, Relation, View,
+    AclKind, Catalog, ColumnDef, Dependencies, Meta, PG_TEMP, Relation, View, upgrade,
 };
 use kernel_sql_syntax::ddl::namespace::{CreateView, Kind};
 use kernel_sql_syntax::object_name;
 use kernel_sql_syntax::parser::parse_query;
-use kernel_sql_types::cast::{CastContext, can_cast};
 use kernel_sql_types::errors::no_column;
 
 /// The stored form of a new query. Its users will not need the right to its schemas, so its
@@ -82,7 +81,7 @@ pub(super) fn create_view(change: &mut Change<'_>, create: &CreateView) -> Resul
     view.meta.depends = definition.depends;
     match old {
         Some(old) => {
-            keep_columns(&old.columns, &mut view.columns, read.has(Flag::RETYPED))?;
+            keep_columns(&old.columns, &mut view.columns, &read)?;
             check_no_cycle(&change.catalog, &view)?;
             change.catalog.put(view.clone());
             revise_triggers(change, view.meta.oid, |triggers| {
@@ -135,8 +134,8 @@ pub(crate) fn rename_view_column(
 }
 
 /// CREATE OR REPLACE may only add columns at the end. The old ones keep their comments, and
-/// the types that an earlier release has given to a query that `is_retyped`.
-fn keep_columns(old: &[ColumnDef], new: &mut [ColumnDef], is_retyped: bool) -> Result<()> {
+/// in some cases their types. `read` comes from binding the new query.
+fn keep_columns(old: &[ColumnDef], new: &mut [ColumnDef], read: &Dependencies) -> Result<()> {
     if new.len() < old.len() {
         return Err(Error::new(
             sqlstate::INVALID_TABLE_DEFINITION,
@@ -150,7 +149,7 @@ fn keep_columns(old: &[ColumnDef], new: &mut [ColumnDef], is_retyped: bool) -> R
                 "cannot change name of view column \"{name}\" to \"{}\"",
                 new.name
             )
-        } else if from != to && is_retyped && can_cast(to, from, CastContext::Implicit) {
+        } else if from != to && upgrade::keeps_type(to, from, read) {
             *new = old.clone();
             continue;
         } else if from != to {

@@ -12,7 +12,6 @@ use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::FIRST_VERSION;
 use kernel_base::transaction::Store;
 use kernel_sql_engine::catalog::{Catalog, Object};
-use kernel_sql_engine::transaction::legacy_catalog_key;
 
 /// A removal is remembered for this many versions. A node that is further behind starts over.
 pub(super) const REMOVALS_KEPT: u64 = 1024;
@@ -31,7 +30,7 @@ pub(super) fn page(store: &mut dyn Store, known: u64, from: (u64, u32)) -> Resul
     let version = stored_version(store)?;
     let mut page = vec![LAST];
     page.put_u64(version);
-    if version == FIRST_VERSION && store.get(&legacy_catalog_key(), None)?.is_some() {
+    if super::upgrade::is_due(store, version)? {
         page[0] = NOT_MIGRATED;
     }
     if version <= known {

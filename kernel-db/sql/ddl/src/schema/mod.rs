@@ -7,6 +7,7 @@ mod repartition;
 mod rollback;
 mod rows;
 mod summary;
+mod upgrade;
 mod work;
 
 pub use crate::backfill_end::end_backfill;

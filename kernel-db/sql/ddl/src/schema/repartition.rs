@@ -71,7 +71,7 @@ fn primary_key_offset(table: &Table, index: &Index, entry: &[u8]) -> Option<usiz
         Some(entry.len() - rest.len())
     };
     let mut columns = index.columns.iter();
-    let offset = if index.has_terms {
+    let offset = if index.is_inverted() {
         // The position of the key, then a term that ends with its only zero byte.
         PREFIX
             + 2

@@ -7,15 +7,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::fetch::{REMOVALS_KEPT, page};
-use super::rows::{GARBAGE, Garbage, OBJECT, REMOVED, row_key};
+use super::rows::{GARBAGE, Garbage, REMOVED, row_key};
+use super::upgrade::migrate;
 use kernel_base::error::{Error, Result};
-use kernel_base::schema_version::{FIRST_VERSION, version_of};
+use kernel_base::schema_version::version_of;
 use kernel_base::transaction::{Dropped, Scan, Store, Transaction, TxnEnv};
-use kernel_sql_engine::catalog::{Catalog, FIRST_TABLE_ID};
+use kernel_sql_engine::catalog::FIRST_TABLE_ID;
 use kernel_sql_engine::exec::keys;
-use kernel_sql_engine::transaction::{
-    legacy_catalog_key, meta_key, schema_changed, schema_version_key,
-};
+use kernel_sql_engine::transaction::{meta_key, schema_changed, schema_version_key};
 
 /// Ranges or rows that one transaction removes.
 pub const GARBAGE_MAX: usize = 256;
@@ -182,33 +181,6 @@ fn reserve_ids(store: &mut dyn Store, count: u32) -> Result<Range<u32>> {
         None,
     )?;
     Ok(start..end)
-}
-
-/// One transaction, so a crash leaves the old form or the new one. The partitions need no change:
-/// their version rows have the same form, and a partition that lags only has garbage left.
-fn migrate(store: &mut dyn Store) -> Result<()> {
-    let Some(stored) = store.get(&legacy_catalog_key(), None)? else {
-        return Ok(());
-    };
-    let catalog = Catalog::from_bytes(&stored)?;
-    store.delete(&legacy_catalog_key(), None)?;
-    let objects = catalog.objects();
-    for object in objects.filter(|object| object.meta().version > FIRST_VERSION) {
-        let key = row_key(OBJECT, object.meta().version, object.oid());
-        store.put(&key, object.to_bytes()?.into(), None)?;
-    }
-    let dropped = catalog.dropped.iter();
-    let dropped = dropped.map(|dropped| Garbage::now(dropped.table, dropped.index));
-    for garbage in dropped.chain(catalog.emptied().map(Garbage::later)) {
-        store.put(&garbage.key(), Bytes::new(), None)?;
-    }
-    let (next_id, version) = (catalog.next_id.to_be_bytes(), catalog.version.to_be_bytes());
-    store.put(&next_id_key(), Bytes::copy_from_slice(&next_id), None)?;
-    store.put(
-        &schema_version_key(),
-        Bytes::copy_from_slice(&version),
-        None,
-    )
 }
 
 fn due_garbage(store: &mut dyn Store, wall_us: i64) -> Result<Vec<Garbage>> {

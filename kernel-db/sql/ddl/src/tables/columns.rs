@@ -9,7 +9,6 @@ use super::texts::{immutable, stored_default};
 use crate::Change;
 use crate::constants::fixed;
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::catalog::{ColumnDef, Table};
 use kernel_sql_engine::{bind, exec};
@@ -31,9 +30,9 @@ fn serial(data_type: &ast::DataType) -> Option<DataType> {
 }
 
 /// A table's column may also be a `regclass`, whose name the binder looks up for each use.
-pub(super) fn check_column_type(change: &Change<'_>, column: &ColumnDef) -> Result<()> {
+pub(super) fn check_column_type(column: &ColumnDef) -> Result<()> {
     if column.data_type.scalar() == DataType::Regclass {
-        return change.require_format(Format::RegclassColumns, "a column of type regclass");
+        return Ok(());
     }
     check_storable(column)
 }
@@ -119,7 +118,7 @@ pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<Colum
         not_null: is_counted || spec.not_null == Some(true),
         ..typed
     };
-    check_column_type(change, &column)?;
+    check_column_type(&column)?;
     match &spec.value {
         Some(ValueSource::Default(expr)) => column.default = default_text(change, &column, expr)?,
         Some(ValueSource::Generated(expr)) => {

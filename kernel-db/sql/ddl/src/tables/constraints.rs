@@ -17,7 +17,6 @@ use crate::Change;
 use crate::dependents::{Dependent, remove_dependents};
 use crate::namespace::drop_views_grouping_by_key;
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_sql_engine::bind;
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::catalog::{
@@ -117,7 +116,6 @@ pub(super) fn add_key(
     key: &KeySpec,
     deferral: Deferral,
 ) -> Result<()> {
-    check_deferral(change, deferral)?;
     if let Some(index) = &key.using_index {
         return adopt_index(change, target, name, index, key.primary, deferral);
     }
@@ -146,21 +144,12 @@ pub(super) fn add_key(
     add_index(change, target, index, false)
 }
 
-fn check_deferral(change: &Change<'_>, deferral: Deferral) -> Result<()> {
-    if deferral.is_not_deferrable() {
-        return Ok(());
-    }
-    change.require_format(Format::DeferrableKeys, "a deferrable unique constraint")
-}
-
 fn add_exclusion(
     change: &mut Change<'_>,
     target: Target,
     spec: &ConstraintSpec,
     create: &CreateIndex,
 ) -> Result<()> {
-    check_deferral(change, spec.deferral)?;
-    change.require_format(Format::ExclusionConstraints, "an exclusion constraint")?;
     if create.method == IndexMethod::Gin {
         let message = "access method \"gin\" does not support exclusion constraints";
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));

@@ -36,7 +36,7 @@ pub(super) fn create_from_query(
                     .hint("cast the row to its table's type"),
             );
         }
-        check_column_type(change, &def)?;
+        check_column_type(&def)?;
         def.max_len = match origin {
             Some(origin) => column.data_type.modifier_of(origin.type_modifier),
             None => cast_modifier(query, i),

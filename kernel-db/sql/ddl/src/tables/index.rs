@@ -8,9 +8,9 @@ use super::texts::{immutable, require_boolean, stored_text};
 use super::{Target, complete, owned_table};
 use crate::Change;
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_sql_engine::bind::column_name;
 use kernel_sql_engine::bind::constants::Place;
+use kernel_sql_engine::catalog::upgrade::IndexBuild;
 use kernel_sql_engine::catalog::{Catalog, Index, IndexColumn, IndexMethod, IndexState, Table};
 use kernel_sql_engine::plan::Expr;
 use kernel_sql_syntax::ddl::tables::{CreateIndex, IndexKey};
@@ -230,9 +230,7 @@ pub(super) fn add_index(
         return Err(full.over_storage_quota());
     }
     index.id = take_index_id(&mut table)?;
-    index.has_terms = index.method == IndexMethod::Gin;
-    index.has_default_style = !index.is_plain();
-    index.has_current_types = !index.is_plain() && change.may_write(Format::CurrentIndexTypes);
+    index.build = IndexBuild::current(&index);
     index.since = Some(change.next_version());
     index.state = if online {
         IndexState::WriteOnly

@@ -12,7 +12,9 @@ use crate::Change;
 use crate::namespace::{define_query, find_target};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::{self, view::check};
-use kernel_sql_engine::catalog::{Catalog, Dependencies, Index, Materialized, Object, Table};
+use kernel_sql_engine::catalog::{
+    Catalog, Dependencies, Index, Materialized, Object, Table, upgrade,
+};
 use kernel_sql_engine::exec::rebuild;
 use kernel_sql_engine::prepare::prepare;
 use kernel_sql_syntax::ddl::namespace::{CreateView, Refresh};
@@ -148,12 +150,8 @@ fn fill(change: &mut Change<'_>, oid: u32) -> Result<u64> {
             .iter()
             .map(|column| column.data_type),
     );
-    let fits = prepared
-        .columns
-        .iter()
-        .map(|column| &column.data_type)
-        .eq(&declared);
-    if !fits && !bind::view::has_retyped_columns(&prepared.columns, &declared, &read) {
+    let found = Vec::from_iter(prepared.columns.iter().map(|column| column.data_type));
+    if found != declared && !upgrade::has_retyped_columns(&found, &declared, &read) {
         let message = format!(
             "the query of materialized view \"{}\" has other columns now",
             table.name

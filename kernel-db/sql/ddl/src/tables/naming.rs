@@ -66,10 +66,8 @@ impl Constraint {
         if !table.hidden_row_id && table.primary_key_name == name {
             return Some(Self::PrimaryKey);
         }
-        // Release 46ffae7 did not mark constraints; it made their indexes with the table.
         let mut indexes = table.indexes.iter();
-        let unique = indexes
-            .position(|i| i.name == name && (i.is_constraint || i.unique && i.since.is_none()));
+        let unique = indexes.position(|i| i.name == name && i.answers_as_constraint());
         let check = || table.checks.iter().position(|c| c.name == name);
         let key = || table.foreign_keys.iter().position(|k| k.name == name);
         (unique.map(Self::Unique))

@@ -121,7 +121,7 @@ pub(super) fn retype_columns(
         must_rewrite |= typed.domain.is_some() && typed.domain != column.domain;
         (column.data_type, column.max_len, column.domain) =
             (typed.data_type, typed.max_len, typed.domain);
-        check_column_type(change, column)?;
+        check_column_type(column)?;
         values[position] = conversion(change, &old, column, using.as_ref())?;
         must_rewrite |= !keeps_value(&values[position], &old, position);
         check_retypable(change, &old, position)?;

@@ -140,9 +140,7 @@ pub(super) fn alter_sequence(
         ));
     }
     let mut sequence = old.clone();
-    sequence.striped_increment = old
-        .striped_increment
-        .or(old.striped.then_some(old.increment));
+    sequence.remember_increment();
     apply_options(change, &mut sequence, options, false)?;
     if options.restart.is_some() {
         restart_counter(change, &mut sequence);
@@ -155,7 +153,7 @@ pub(super) fn alter_sequence(
 pub(super) fn restart_counter(change: &mut Change<'_>, sequence: &mut Sequence) {
     change.drop_rows(sequence.id);
     sequence.id = change.catalog.take_id();
-    sequence.striped = false;
+    sequence.forget_counters();
 }
 
 fn apply_options(

@@ -12,7 +12,6 @@ use super::{check_no_pending, permitted_table};
 use crate::Change;
 use kernel_base::branch::Space;
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_sql_engine::catalog::{Emptied, NameScope, Privileges, Sequence, Table, TriggerEvent};
 use kernel_sql_engine::exec::{branch, capture, fire_truncate};
 use kernel_sql_syntax::ddl::tables::Truncate;
@@ -52,12 +51,10 @@ pub(super) fn truncate_tables(change: &mut Change<'_>, truncate: &Truncate) -> R
             change.lock_table(table)?;
             change.with_executor(|ctx| branch::note_table_lock(table, ctx))?;
             change.with_executor(|ctx| branch::delete_all(table, ctx))?;
-            if change.may_write(Format::BranchMarks) {
-                let key = table.id.to_be_bytes();
-                change.with_executor(|ctx| {
-                    ctx.store.write_note(Space::Truncations, &key, Bytes::new())
-                })?;
-            }
+            let key = table.id.to_be_bytes();
+            change.with_executor(|ctx| {
+                ctx.store.write_note(Space::Truncations, &key, Bytes::new())
+            })?;
         } else {
             if table.capture.is_some() {
                 change.with_executor(|ctx| capture::truncate(table, ctx))?;

@@ -9,9 +9,7 @@ use sqlparser::ast;
 use super::printing::{Printing, print_by_default};
 use super::scope::Scope;
 use super::{Binder, Typed};
-use crate::catalog::{
-    Catalog, ColumnDef, Dependencies, Flag, Index, IndexState, Table, TriggerEvent,
-};
+use crate::catalog::{Catalog, ColumnDef, Dependencies, Index, IndexState, Table, TriggerEvent};
 use crate::functions::Volatility;
 use crate::plan::{
     Assignment, BoundTrigger, ComputedIndex, Expr, Link, RowRules, Side, actions_stay_local,
@@ -116,7 +114,7 @@ impl Binder<'_> {
         let ready = table
             .indexes
             .iter()
-            .filter(|index| index.state == IndexState::Ready && index.has_entries());
+            .filter(|index| index.state == IndexState::Ready);
         // A binder of its own keeps the indexes' functions out of what the statement uses.
         let bind =
             |index| alone(self.catalog, |binder| binder.readable_index(table, index)).ok()?;
@@ -132,11 +130,9 @@ impl Binder<'_> {
             Dependencies::record(self.catalog, || self.computed_index(table, index));
         let computed = computed?;
         let is_default = self.catalog.scope().has_default_output;
-        let differs = self.printing.zone
-            || read.has(Flag::RETYPED) && !index.has_current_types
-            || self.printing.bytes && !is_default
-            || self.printing.intervals && !(is_default && index.has_default_style);
-        Ok((!differs).then_some(computed))
+        let printing = &self.printing;
+        let differs = printing.zone || (printing.bytes || printing.intervals) && !is_default;
+        Ok((!differs && index.is_read(&read, printing)).then_some(computed))
     }
 
     pub(super) fn computed_index(&mut self, table: &Table, index: &Index) -> Result<ComputedIndex> {
@@ -155,7 +151,7 @@ impl Binder<'_> {
             });
         }
         let predicate = match &index.predicate {
-            _ if !index.has_entries() => Some(Expr::Const(Value::Bool(false))),
+            _ if !index.is_written() => Some(Expr::Const(Value::Bool(false))),
             Some(text) => {
                 let bound = self.stored(table, text)?;
                 Some(self.condition(bound, "WHERE")?)

@@ -34,12 +34,11 @@ pub struct ScopeTable {
 
 impl ScopeTable {
     fn position(&self, column: &str) -> Option<usize> {
-        let mut names = self.columns.iter().map(|(name, _)| name).enumerate();
-        if !column.is_empty() {
-            return names.position(|(_, name)| name == column);
+        let mut names = self.columns.iter().map(|(name, _)| name);
+        if column.is_empty() {
+            return crate::catalog::upgrade::unnamed_output(names, &self.alias);
         }
-        // Views of release ee1f47e2 name a function's unnamed OUT argument with the empty name.
-        names.position(|(i, name)| *name == format!("column{}", i + 1) || *name == self.alias)
+        names.position(|name| name == column)
     }
 }
 

@@ -50,11 +50,9 @@ impl Flag {
     pub const WAITS: Self = Self(4);
     /// It calls a function that is too long to compile on an event loop.
     pub const LARGE: Self = Self(8);
-    /// It has an expression whose type or value was another one before protocol 15: a regular
-    /// expression on `char(n)`, or an IN, NULLIF or CASE over mixed types.
+    /// It has an expression that a stored definition may have typed otherwise: a regular expression
+    /// on `char(n)`, or an IN, NULLIF or CASE over mixed types. Only [`super::upgrade`] reads it.
     pub const RETYPED: Self = Self(16);
-    /// It inserts rows whose partition keys come from `unnest`.
-    pub const UNNESTED_KEYS: Self = Self(32);
 
     /// Marks the statement or function that is being planned on this thread.
     pub fn note(self) {

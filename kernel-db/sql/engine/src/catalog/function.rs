@@ -62,7 +62,7 @@ pub struct Returns {
     /// `Void`, a scalar type, or `Record` (columns then name its fields).
     #[serde(with = "serial::data_type")]
     pub data_type: DataType,
-    /// The domain or the row type that stands after RETURNS. Release ee1f47e2 recorded no row type.
+    /// The domain or the row type that stands after RETURNS. A stored function may lack its row type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub declared: Option<DataType>,
     /// SETOF or TABLE.

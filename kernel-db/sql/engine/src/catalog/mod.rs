@@ -25,7 +25,6 @@ mod options;
 mod past;
 mod polymorphic;
 mod quota;
-mod released;
 mod resolve;
 mod restore;
 mod result;
@@ -36,6 +35,7 @@ mod stored;
 pub mod system;
 mod table;
 mod types;
+pub mod upgrade;
 mod view;
 
 use std::sync::Arc;

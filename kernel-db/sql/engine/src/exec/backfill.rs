@@ -66,7 +66,7 @@ pub fn run(job: &Backfill, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Op
     entries::expect_rivals(&rules, std::iter::once(index), &rows, ctx)?;
     for (row, (key, _)) in rows.iter().zip(&stored) {
         ctx.step()?;
-        if index.has_terms {
+        if index.is_inverted() {
             entries::exchange(&rules, index, (None, Some(row)), ctx)?;
             if ctx.env.budget.used() - steps_before > TERM_STEPS {
                 return Ok(Some(key.clone()));

@@ -23,8 +23,8 @@ use kernel_base::transaction::Slot;
 
 /// A record ends with the event that exceeds this size.
 const RECORD_BYTES: usize = 256 << 10;
-/// The `SET` clause that marks a function as essential. It is a custom setting, so PostgreSQL and
-/// older nodes accept it.
+/// The `SET` clause that marks a function as essential. It is a custom setting, so PostgreSQL
+/// accepts it.
 const ESSENTIAL: &str = "dbos_provenance.essential TO 'on'";
 
 /// True if the function's writes pass a full journal. Only a superuser can exempt a function.

@@ -147,7 +147,7 @@ impl RowEncoder {
             row_keys.end();
             slots.push(keys::slot_of(table, &row));
             for index in table.all_indexes() {
-                if index.has_terms {
+                if index.is_inverted() {
                     entries.append(&mut Entry::all(rules, index, &row, ctx)?);
                 } else {
                     entries.extend(Entry::compute(rules, index, &row, ctx)?);

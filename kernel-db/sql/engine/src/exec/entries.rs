@@ -40,11 +40,11 @@ impl Entry {
         row: &[Value],
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Vec<Self>> {
-        let Some(computed) = rules.computed(index).filter(|_| index.has_terms) else {
+        let Some(computed) = rules.computed(index).filter(|_| index.is_inverted()) else {
             return Ok(Vec::from_iter(Self::of(rules, index, row, ctx)?));
         };
         let (table, frame, mut all) = (&rules.table, Frame::new(&[]).with_row(row), Vec::new());
-        let _style = crate::time::style::enter_default_output(index.has_default_style);
+        let _style = index.enter_output_style();
         if let Some(predicate) = &computed.predicate
             && truth(predicate, &frame, ctx)? != Some(true)
         {
@@ -118,7 +118,7 @@ impl Entry {
                 .for_each(|c| append(&row[c.column], c.desc)),
             Some(computed) => {
                 let frame = Frame::new(&[]).with_row(row);
-                let _style = crate::time::style::enter_default_output(index.has_default_style);
+                let _style = index.enter_output_style();
                 if let Some(predicate) = &computed.predicate
                     && truth(predicate, &frame, ctx)? != Some(true)
                 {
@@ -244,7 +244,7 @@ pub(super) fn check_rival_unread(
     let (key, slot) = (keys::row_key(table, &row), keys::slot_of(table, &row));
     let mut has_read = ctx.store.has(Property::HasRead(&key, slot));
     for index in table.all_indexes() {
-        if index.has_terms {
+        if index.is_inverted() {
             let all = Entry::all(rules, index, &row, ctx)?;
             has_read |= all
                 .iter()
@@ -320,7 +320,7 @@ pub(super) fn replace(
     (old, new): (&[Value], &[Value]),
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    if index.has_terms {
+    if index.is_inverted() {
         // Equal values of other types may differ in an expression, as 1.0 and 1.00 do.
         let is_same = |at: &usize| {
             old[*at] == new[*at]
@@ -414,7 +414,7 @@ pub(super) fn put_new(
     row: &[Value],
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    if index.has_terms {
+    if index.is_inverted() {
         return Entry::all(rules, index, row, ctx)?
             .iter()
             .try_for_each(|entry| entry.put_new(ctx));

@@ -3,9 +3,6 @@
 //! A sequence has one row, in partition 0, so its values are dense and increase in real time. A
 //! transaction of that partition changes the row itself. Any other runs at the gateway, which takes
 //! values in separate steps that no rollback undoes.
-//!
-//! Release 46ffae7 gave each of P partitions a counter for every P-th value. The row of such a
-//! sequence starts after the highest value that any of these counters has given.
 
 use bytes::Bytes;
 
@@ -55,28 +52,20 @@ fn require_reach(all_partitions: bool, ctx: &ExecCtx<'_>) -> Result<()> {
 
 /// The position of a sequence that has no row.
 fn initial(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
-    let first = sequence.restart.unwrap_or(sequence.start);
-    let mut steps = None;
-    if sequence.striped {
+    let mut counts = Vec::new();
+    if sequence.has_counters() {
         require_reach(true, ctx)?;
-        let (key, layout) = (keys::counter_key(sequence.id), ctx.committed.layout());
+        let key = keys::counter_key(sequence.id);
+        let layout = ctx.committed.layout();
         let partitions = layout.map_or(ctx.env.partitions, |layout| layout.first);
         for partition in 0..partitions {
             let row = ctx
                 .store
                 .get_for(Purpose::Counter, &key, Some(partition as Slot))?;
-            let last = count_of(row.as_ref())?.checked_sub(1);
-            let step = |n| i128::from(n) * i128::from(partitions) + i128::from(partition);
-            steps = steps.max(last.map(step));
+            counts.push(count_of(row.as_ref())?);
         }
     }
-    let increment = sequence.striped_increment.unwrap_or(sequence.increment);
-    let offset = i128::from(increment).saturating_mul(steps.unwrap_or(0));
-    let last = offset.saturating_add(first.into());
-    Ok(Position {
-        last: last.clamp(i64::MIN.into(), i64::MAX.into()) as i64,
-        called: steps.is_some(),
-    })
+    Ok(sequence.initial_position(&counts))
 }
 
 /// PostgreSQL's `last_value` and `is_called`.
@@ -100,7 +89,7 @@ pub fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {
     let known = ctx.sequences.all.iter().find(|e| e.id == sequence.id);
     let (key, initial) = match known {
         Some(entry) => (entry.key.clone(), entry.position),
-        None if sequence.striped => (sequence_key(sequence.id), position(sequence, ctx)?),
+        None if sequence.has_counters() => (sequence_key(sequence.id), position(sequence, ctx)?),
         None => (sequence_key(sequence.id), initial(sequence, ctx)?),
     };
     let series = Series {

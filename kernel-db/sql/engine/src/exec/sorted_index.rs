@@ -59,7 +59,7 @@ pub fn run(
     };
     each_row(table.id, groups, ctx, &mut |ctx, stored| {
         rows.decode(stored, &mut row)?;
-        if index.has_terms {
+        if index.is_inverted() {
             return Entry::all(&rules, index, &row, ctx)?
                 .into_iter()
                 .try_for_each(|entry| add(entry, ctx));

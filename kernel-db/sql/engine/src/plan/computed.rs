@@ -77,7 +77,7 @@ impl Usable {
         let (_, keys) = self
             .indexes
             .iter()
-            .find(|(id, _)| *id == index.id && !index.has_terms)?;
+            .find(|(id, _)| *id == index.id && !index.is_inverted())?;
         let directions = index.columns.iter().map(|c| c.desc);
         Some(keys.iter().copied().zip(directions).collect())
     }

@@ -86,7 +86,7 @@ impl Link {
                 if child
                     .indexes
                     .iter()
-                    .any(|own| own.id == link.child.index && !own.has_entries())
+                    .any(|own| own.id == link.child.index && !own.is_written())
                 {
                     let message =
                         format!("foreign key \"{}\" has only an empty GIN index", key.name);
@@ -176,12 +176,12 @@ pub fn index_for(table: &Table, columns: &[usize]) -> Option<u16> {
     let serves = |index: &&Index| {
         let keys: Vec<usize> = index.columns.iter().map(|key| key.column).collect();
         index.state == IndexState::Ready
-            && !index.has_terms
+            && !index.is_inverted()
             && index.predicate.is_none()
             && begins(&keys)
     };
     let serving = table.all_indexes().filter(serves);
-    let best = serving.min_by_key(|index| (!index.has_entries(), table.is_global(index)));
+    let best = serving.min_by_key(|index| (!index.is_written(), table.is_global(index)));
     best.map(|index| index.id)
 }
 

@@ -94,7 +94,7 @@ fn find(step: &Step, conditions: &[Expr], is_known: &dyn Fn(&Expr) -> bool) -> O
         return None;
     };
     let mut keys = Vec::new();
-    for index in table.indexes.iter().filter(|index| index.has_terms) {
+    for index in table.indexes.iter().filter(|index| index.is_inverted()) {
         let is_implied = |predicate| implies(conditions, &shifted(predicate, step.offset));
         let usable = computed
             .iter()

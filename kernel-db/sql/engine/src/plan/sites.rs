@@ -322,7 +322,6 @@ impl<'a> Found<'a> {
                 columns.iter().for_each(|e| self.expr(e));
                 for key in keys {
                     if Some(key) == own && insert.has_unnested_keys() {
-                        Flag::UNNESTED_KEYS.note();
                         self.sites.push(Site::Computed);
                     } else {
                         self.selected_key(query, &columns[key]);

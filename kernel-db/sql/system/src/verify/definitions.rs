@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kernel_base::error::Result;
 use kernel_sql_engine::bind::constants::{self, Edit};
 use kernel_sql_engine::bind::{self, Definition};
-use kernel_sql_engine::catalog::{Catalog, Dependencies, Flag, Index, Object, Table};
+use kernel_sql_engine::catalog::{Catalog, Dependencies, Index, Object, Table};
 use kernel_sql_types::DataType;
 use kernel_sql_types::admin::{Problem, ProblemKind};
 
@@ -71,9 +71,9 @@ fn is_outdated(catalog: &Arc<Catalog>, table: &Table, index: &Index) -> bool {
     let keys = index.columns.iter().flat_map(|key| &key.expression);
     let is_retyped = |text: &String| {
         let bind = || bind::bind_definition(catalog, table, text, None, "");
-        Dependencies::record(catalog, bind).1.has(Flag::RETYPED)
+        index.has_other_types(&Dependencies::record(catalog, bind).1)
     };
-    !index.has_current_types && keys.chain(&index.predicate).any(is_retyped)
+    keys.chain(&index.predicate).any(is_retyped)
 }
 
 /// The indexes and generated columns that could not be created today.

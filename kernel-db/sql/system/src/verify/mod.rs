@@ -161,7 +161,7 @@ struct Check<'a, 'c> {
 impl<'a> Check<'a, '_> {
     /// The indexes that must have an entry for each row that they include.
     fn indexes(&self) -> Vec<&'a Index> {
-        let is_complete = |index: &&Index| index.state == IndexState::Ready && index.has_entries();
+        let is_complete = |index: &&Index| index.state == IndexState::Ready && index.is_written();
         self.rules.table.all_indexes().filter(is_complete).collect()
     }
 

@@ -36,7 +36,7 @@ impl Check<'_, '_> {
             .filter_map(|(key, row)| self.decode(partition, key, row));
         let rows: Vec<Vec<Value>> = decoded.collect();
         for index in self.indexes() {
-            for some in rows.chunks(if index.has_terms {
+            for some in rows.chunks(if index.is_inverted() {
                 INVERTED_ROWS
             } else {
                 usize::MAX

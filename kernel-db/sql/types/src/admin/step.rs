@@ -7,7 +7,7 @@ use crate::DataType::{self, Bool, Bytea, Int8, Text};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Returns the name by which a store knows this cluster, which a restored copy does not share,
-    /// and the id of the backup that was restored into it. The name is NULL before protocol 15.
+    /// and the id of the backup that was restored into it.
     Identify,
     /// Chooses the backup's commit stamp, and returns the catalogue and the sequences of that time.
     Snapshot,

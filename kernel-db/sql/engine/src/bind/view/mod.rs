@@ -9,11 +9,8 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use super::Binder;
-use crate::DataType;
-use crate::cast::{CastContext, can_cast};
-use crate::catalog::{Dependencies, Flag, View};
+use crate::catalog::{Dependencies, View, upgrade};
 use crate::plan::Query;
-use crate::prepare::Column;
 use crate::prepare::Name;
 pub use columns::{ColumnUse, column_use, readers_through_functions, rename_column};
 pub(super) use freeze::Resolved;
@@ -70,7 +67,8 @@ impl Binder<'_> {
         });
         let mut query = query?;
         let declared = Vec::from_iter(view.columns.iter().map(|column| column.data_type));
-        if has_retyped_columns(&query.columns, &declared, &read) {
+        let found = Vec::from_iter(query.columns.iter().map(|column| column.data_type));
+        if upgrade::has_retyped_columns(&found, &declared, &read) {
             query = super::query::around(query, &declared);
         }
         query.view = Some((view.meta.oid, self.reader()));
@@ -83,16 +81,6 @@ impl Binder<'_> {
         }
         Ok(query)
     }
-}
-
-/// True if a query's columns differ from the `declared` ones only as an earlier release has typed
-/// them otherwise. Each value can then be cast to its declared type.
-pub fn has_retyped_columns(columns: &[Column], declared: &[DataType], read: &Dependencies) -> bool {
-    let pairs = || columns.iter().map(|column| column.data_type).zip(declared);
-    read.has(Flag::RETYPED)
-        && columns.len() == declared.len()
-        && pairs().any(|(now, then)| now != *then)
-        && pairs().all(|(now, then)| now == *then || can_cast(now, *then, CastContext::Implicit))
 }
 
 /// Fails if the view cannot be expanded in this catalogue.

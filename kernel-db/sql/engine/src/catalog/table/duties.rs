@@ -7,15 +7,13 @@ use std::sync::Arc;
 
 use super::Table;
 use crate::catalog::names::Space;
-use crate::catalog::{Catalog, DEFAULT_DATABASE, Object, Schema, released};
+use crate::catalog::{Catalog, DEFAULT_DATABASE, Object, Schema, upgrade};
 
 impl Table {
     /// Some if the table lists opt-outs: the name of a function in its schema that fails for an
     /// unknown purpose.
     pub fn purpose_check(&self) -> Option<&str> {
-        self.opt_outs
-            .as_deref()
-            .or_else(|| released::opt_outs(self))
+        self.opt_outs.as_deref().or_else(|| upgrade::opt_outs(self))
     }
 }
 
@@ -40,14 +38,13 @@ impl Catalog {
     pub fn is_cluster_local(&self, table: &Table) -> bool {
         self.schema_of(table).is_some_and(|schema| {
             let is_marked = table.cluster_local && schema.meta.parent == DEFAULT_DATABASE;
-            is_marked || released::is_cluster_local(schema, table)
+            is_marked || upgrade::is_cluster_local(schema, table)
         })
     }
 
     /// True if a restore may drop the schema once it is empty.
     pub fn is_cluster_local_schema(&self, schema: &Schema) -> bool {
         let mut tables = self.children(schema.meta.oid).filter_map(Object::as_table);
-        released::is_cluster_local_schema(schema)
-            || tables.any(|table| self.is_cluster_local(table))
+        upgrade::is_cluster_local_schema(schema) || tables.any(|table| self.is_cluster_local(table))
     }
 }

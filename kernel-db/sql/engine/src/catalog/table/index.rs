@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::upgrade::IndexBuild;
 use crate::catalog::{Deferral, IndexMethod};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,16 +76,8 @@ pub struct Index {
     /// Positions of the INCLUDE columns. Entries do not store them.
     pub include: Vec<usize>,
     pub method: IndexMethod,
-    /// A GIN index with the entries `[table][id][position of the key][term][primary key]`. One that
-    /// was created before protocol 14 has no entries.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_terms: bool,
-    /// Its expressions print intervals in the default style. Before protocol 14, they use the writer's.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_default_style: bool,
-    /// It was built under protocol 15 or later. See [`crate::catalog::Flag::RETYPED`].
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_current_types: bool,
+    #[serde(flatten)]
+    pub build: IndexBuild,
     /// Storage parameters as `name=value`. They have no effect.
     pub options: Vec<String>,
     pub comment: Option<String>,
@@ -99,11 +92,6 @@ impl Index {
     /// True if SQL calls the index unique.
     pub fn is_declared_unique(&self) -> bool {
         self.unique && !self.is_exclusion
-    }
-
-    /// False for a GIN index that waits for REINDEX.
-    pub fn has_entries(&self) -> bool {
-        self.method != IndexMethod::Gin || self.has_terms
     }
 
     /// True if every row has an entry and every key is a column.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::DataType;
 use crate::catalog::Meta;
+use crate::catalog::upgrade::Stripes;
 
 /// The type in `CREATE SEQUENCE ... AS type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +53,7 @@ pub struct Sequence {
     pub max: i64,
     /// Name of the owning table, which is in the sequence's schema.
     pub owner: Option<String>,
-    /// Number of the owning column. Catalogues of release 46ffae7 do not record it.
+    /// Number of the owning column.
     pub owner_column: Option<u16>,
     pub value_type: SequenceType,
     pub cycle: bool,
@@ -60,15 +61,8 @@ pub struct Sequence {
     pub cache: Option<i64>,
     /// The first value after the last restart, if that is not `start`.
     pub restart: Option<i64>,
-    /// Release 46ffae7 created it, and may have counted in every partition.
-    #[serde(default = "is_released")]
-    pub striped: bool,
-    /// The increment of that time, if it was changed since.
-    pub striped_increment: Option<i64>,
-}
-
-fn is_released() -> bool {
-    true
+    #[serde(flatten)]
+    pub stripes: Stripes,
 }
 
 impl Sequence {

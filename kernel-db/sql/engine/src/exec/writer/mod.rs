@@ -218,7 +218,7 @@ impl<'r> RowWriter<'r> {
         triggers::check_untouched(rules, row, "deleted", ctx)?;
         self.erase_row(row, Command::Delete, ctx)?;
         for index in rules.table.all_indexes() {
-            if index.has_terms {
+            if index.is_inverted() {
                 entries::exchange(rules, index, (Some(row), None), ctx)?;
             } else if let Some(entry) = Entry::of(rules, index, row, ctx)? {
                 entry.hold(ctx.store)?;

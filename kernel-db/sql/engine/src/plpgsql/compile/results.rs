@@ -2,7 +2,7 @@
 
 use super::Compiler;
 use crate::DataType;
-use crate::catalog::{Dependencies, Flag, FunctionDef};
+use crate::catalog::{Dependencies, FunctionDef, upgrade};
 use crate::plpgsql::code::{
     Code, IntoCode, Item, NextRow, Place, RaiseCode, ResultShape, UsingOption,
 };
@@ -182,13 +182,9 @@ impl Compiler<'_> {
         let (prepared, read) = Dependencies::record(self.catalog, || self.prepare(query));
         let prepared = prepared?;
         let mut types: Vec<DataType> = prepared.columns.iter().map(|c| c.data_type).collect();
-        if read.has(Flag::RETYPED) {
-            // An earlier release may have given the column the other type. Both have the same values.
-            let is_text = |of: DataType| matches!(of, DataType::Text | DataType::Varchar);
-            for (found, wanted) in types.iter_mut().zip(result_types(self.def)) {
-                if is_text(*found) && is_text(wanted) {
-                    *found = wanted;
-                }
+        for (found, wanted) in types.iter_mut().zip(result_types(self.def)) {
+            if upgrade::returns_as(*found, wanted, &read) {
+                *found = wanted;
             }
         }
         self.deferred = true;

@@ -45,7 +45,7 @@ fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
                             is_unique = index.unique,
                             state = match index.state {
                                 IndexState::WriteOnly => "being filled",
-                                IndexState::Ready if !index.has_entries() => "needs REINDEX",
+                                IndexState::Ready if !index.is_written() => "needs REINDEX",
             IndexState::Ready => "ready",
                             },
                         );

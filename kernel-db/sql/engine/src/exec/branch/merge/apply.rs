@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::compare::Stored;
 use super::conflicts::Subject;
 use super::target::Target;
-use super::{Goal, Merge, may_write};
+use super::{Goal, Merge};
 use crate::Value;
 use crate::exec::branch::acting;
 use crate::exec::policies::{self, Checked};
@@ -20,7 +20,6 @@ use crate::exec::writer::{RowChange, RowWriter};
 use crate::exec::{ExecCtx, events, foreign_keys, keys};
 use kernel_base::branch::{Change, row_of};
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_base::transaction::Purpose;
 
 /// A row of this size is large.
@@ -162,9 +161,7 @@ impl Merge {
             let place = self.delta_key(target, key).ok_or_else(damaged)?;
             let stored = self.source.store(ctx).get(&place, slot())?.and_then(row_of);
             let stored = rows[1].insert(stored.ok_or_else(damaged)?);
-            let links = self.takes_locks()
-                && self.queues.large_bytes >= LINKED_BYTES_MIN
-                && may_write(Format::LinkedValues, ctx);
+            let links = self.takes_locks() && self.queues.large_bytes >= LINKED_BYTES_MIN;
             source = links.then(|| (place, stored.clone()));
         }
         Ok(RowChange {

@@ -42,7 +42,6 @@ use conflicts::Conflicts;
 use kernel_base::branch::registry::{Mark, Record};
 use kernel_base::branch::{Changes, Pages, Space};
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_base::notifications::{self, Notification};
 use kernel_base::transaction::{Store, StoreMode};
 use reads::Validation;
@@ -118,12 +117,6 @@ fn fenced<T>(
     result
 }
 
-/// True once all nodes read the format.
-fn may_write(format: Format, ctx: &ExecCtx<'_>) -> bool {
-    let access = ctx.schema_access.as_deref();
-    access.is_some_and(|access| format.is_writable(access.protocol))
-}
-
 /// `dbos_drop_branch`.
 pub fn discard(name: &str, ctx: &mut ExecCtx<'_>) -> Result<()> {
     fenced(name, ctx, |record, ctx| {
@@ -134,10 +127,6 @@ pub fn discard(name: &str, ctx: &mut ExecCtx<'_>) -> Result<()> {
 /// `dbos_guard_branch`: makes the merge serializable, `always` or if the branch has taken locks.
 pub fn guard(name: &str, always: bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
     fenced(name, ctx, |record, ctx| {
-        if !may_write(Format::BranchMarks, ctx) {
-            let refusal = Error::unsupported("a serializable job during an upgrade");
-            return if always { Err(refusal) } else { Ok(()) };
-        }
         let mark = if always {
             Mark::Serializable
         } else {

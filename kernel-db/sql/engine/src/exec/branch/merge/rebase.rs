@@ -15,7 +15,7 @@ use super::choices::Choices;
 use super::conflicts::Conflicts;
 use super::reads::locks_in;
 use super::target::Targets;
-use super::{Goal, Merge, Source, fenced, may_write, without_rows};
+use super::{Goal, Merge, Source, fenced, without_rows};
 use crate::cluster::cluster;
 use crate::exec::ExecCtx;
 use crate::exec::branch::diff::written_ids;
@@ -24,7 +24,6 @@ use kernel_base::branch::reads::{ReadLog, TableReads};
 use kernel_base::branch::registry::{HOME, Kind, Mark, Record};
 use kernel_base::branch::{Branch, Mode, Pages, Space, ended, trunk_key};
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_base::transaction::{Budget, Store};
 
 /// The notes that a rebase copies as they are.
@@ -51,9 +50,6 @@ pub fn take_changes(name: &str, choices: &str, ctx: &mut ExecCtx<'_>) -> Result<
     let misplaced = || wrong_state("only a newer branch can take the changes of another");
     let successor = branch_of(ctx.env).ok_or_else(misplaced)?;
     ctx.require_read_write("rebase a branch")?;
-    if !may_write(Format::BranchMarks, ctx) {
-        return Err(Error::unsupported("a rebase during an upgrade"));
-    }
     ctx.env.budget.leave_event_loop()?;
     let nodes = cluster(ctx)?;
     let snapshot = || nodes.snapshot()?.ok_or_else(misplaced);
