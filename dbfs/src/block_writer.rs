@@ -24,8 +24,6 @@ pub struct BlockWriter {
     /// The size and the block size as last seen. The claim has the ones that count.
     size: i64,
     block_size: i32,
-    /// False until the service has been migrated.
-    can_claim: bool,
     claim: Option<BlockClaim>,
 }
 
@@ -38,7 +36,6 @@ impl Tree {
         }
         let volume = Volume::new(self.clone());
         Ok(BlockWriter {
-            can_claim: volume.has_direct_writes().await?,
             volume,
             inode: stat.file_id,
             kind: stat.kind,
@@ -84,7 +81,7 @@ impl BlockWriter {
 
     /// False if the write needs a transaction.
     async fn write_directly(&mut self, offset: i64, data: &Bytes) -> Result<bool> {
-        let is_eligible = self.can_claim && self.kind == Kind::Parallel;
+        let is_eligible = self.kind == Kind::Parallel;
         if self.claim.is_none() && is_eligible && self.has_blocks(offset, data) {
             self.claim = self.volume.claim_content(self.inode).await?;
         }

@@ -42,30 +42,6 @@ pub use path::{NAME_BYTES_MAX, hidden_name, is_hidden_name};
 pub use step::StepHook;
 pub use tree::{Entry, Kind, Stat, Tree};
 
-/// The service's SQL, in the order in which it is installed. The length is part of the released
-/// interface, so the last entry holds several files.
-pub const FILES: [(&str, &str); 4] = [
-    sql_file!("0001_tables.sql"),
-    sql_file!("names.sql"),
-    sql_file!("localized.sql"),
-    (
-        "dbfs/sql/parallel.sql",
-        concat!(
-            include_str!("../sql/parallel.sql"),
-            include_str!("../sql/0003_posix.sql"),
-            include_str!("../sql/0006_block_claims.sql"),
-            include_str!("../sql/direct.sql"),
-            include_str!("../sql/entries.sql"),
-            include_str!("../sql/inodes.sql"),
-            include_str!("../sql/blocks.sql"),
-            include_str!("../sql/buffered.sql"),
-            include_str!("../sql/batches.sql"),
-            include_str!("../sql/mounts.sql"),
-            include_str!("../sql/whole_files.sql"),
-        ),
-    ),
-];
-
 /// Block size of a user's new files in bytes, unless said otherwise.
 pub const BLOCK_SIZE_DEFAULT: i32 = 65_536;
 
@@ -88,11 +64,11 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         "fs.block_permit",
     ],
     migrations: &[
-        FILES[0],
+        sql_file!("0001_tables.sql"),
         sql_file!("0002_cut_size.sql"),
         sql_file!("0003_posix.sql"),
-        sql_file!("0004_mount_procedures.sql"),
-        sql_file!("0005_branches.sql"),
+        dbos_client::NO_MIGRATION,
+        dbos_client::NO_MIGRATION,
         (
             "dbfs/sql/0006_block_claims.sql",
             concat!(
@@ -103,8 +79,8 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
     ],
     procedures: &[
         dbos_client::WAIT_FOR_CHANGE,
-        FILES[1],
-        FILES[2],
+        sql_file!("names.sql"),
+        sql_file!("localized.sql"),
         sql_file!("parallel.sql"),
         sql_file!("entries.sql"),
         sql_file!("inodes.sql"),

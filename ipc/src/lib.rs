@@ -37,20 +37,6 @@ use futures::future::{join_all, try_join_all};
 pub use inbox::Inbox;
 pub use mq::access::{ACCESS, has_access_control, install_access};
 
-/// The SQL files of the mailboxes, in the order in which they are installed.
-pub const FILES: [(&str, &str); 4] = [
-    dbos_client::WAIT_FOR_CHANGE,
-    (
-        "ipc/sql/0001_tables.sql",
-        concat!(
-            include_str!("../sql/0001_tables.sql"),
-            include_str!("../sql/0005_packed_batches.sql")
-        ),
-    ),
-    ("ipc/sql/send.sql", include_str!("../sql/send.sql")),
-    ("ipc/sql/receive.sql", include_str!("../sql/receive.sql")),
-];
-
 /// Messages in one batch, which is one transaction.
 pub const BATCH_MAX: usize = 256;
 /// A larger batch is not packed, because a receiver cannot take a part of a row cheaply.
@@ -90,9 +76,9 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("0005_packed_batches.sql"),
     ],
     procedures: &[
-        FILES[0],
-        FILES[2],
-        FILES[3],
+        dbos_client::WAIT_FOR_CHANGE,
+        sql_file!("send.sql"),
+        sql_file!("receive.sql"),
         sql_file!("queues/checks.sql"),
         sql_file!("queues/shards.sql"),
         sql_file!("queues/ranges.sql"),
@@ -387,17 +373,9 @@ impl Messages {
 
     /// Receivers with waiting messages and their numbers, most first.
     pub async fn unread_by_receiver(&self) -> Result<Vec<(i64, i64)>> {
-        let sql = |count| {
-            format!("SELECT receiver_id, {count} FROM message GROUP BY 1 ORDER BY 2 DESC, 1")
-        };
-        let with_packed = sql("count(*) + coalesce(sum(cardinality(more)), 0)");
-        let rows = match self.client.read_all(&with_packed, &[]).await {
-            // The service has not been migrated yet, so no batch is packed.
-            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => {
-                self.client.read_all(&sql("count(*)"), &[]).await?
-            }
-            rows => rows?,
-        };
+        let sql = "SELECT receiver_id, count(*) + coalesce(sum(cardinality(more)), 0) \
+                   FROM message GROUP BY 1 ORDER BY 2 DESC, 1";
+        let rows = self.client.read_all(sql, &[]).await?;
         rows.iter()
             .map(|row| Ok((field(row, 0)?, field(row, 1)?)))
             .collect()

@@ -211,16 +211,8 @@ impl Scheduler {
 
     /// When a worker last showed that it lives; `None`: it is not registered.
     pub async fn last_seen(&self, key: i32, worker_id: i32) -> Result<Option<SystemTime>> {
-        let params: Params<'_> = &[&key, &worker_id];
         let sql = "SELECT sched_last_seen($1, $2)";
-        match self.value(key, sql, params).await {
-            // The service has not been migrated yet.
-            Err(error) if jobs::is_not_installed(&error) => {}
-            seen => return seen,
-        }
-        let sql = "SELECT last_seen FROM worker WHERE p_key = $1 AND worker_id = $2";
-        let rows = self.client.call(key, sql, params).await?;
-        rows.first().map(|row| field(row, 0)).transpose()
+        self.value(key, sql, &[&key, &worker_id]).await
     }
 
     /// Registers a worker with all its slots free. Returns how many tasks an earlier life of it gave back.
@@ -264,12 +256,7 @@ impl Scheduler {
         silence: Duration,
     ) -> Result<bool> {
         let sql = "SELECT sched_wake($1, $2)";
-        let last_seen = match self.value(key, sql, &[&key, &worker_id]).await {
-            // The service has not been migrated yet.
-            Err(error) if jobs::is_not_installed(&error) => self.last_seen(key, worker_id).await?,
-            seen => seen?,
-        };
-        let Some(last_seen) = last_seen else {
+        let Some(last_seen) = self.value(key, sql, &[&key, &worker_id]).await? else {
             return Ok(false);
         };
         tokio::time::sleep(silence).await;

@@ -1,6 +1,6 @@
 //! The scheduler's SQL files and their installation.
 
-use dbos_client::{Client, Result, Service, SqlFile, WAIT_FOR_CHANGE, first_field};
+use dbos_client::{Client, NO_MIGRATION, Result, Service, SqlFile, WAIT_FOR_CHANGE, first_field};
 
 macro_rules! sql {
     ($name:literal) => {
@@ -48,7 +48,7 @@ pub const SERVICE: Service = Service {
         FILES[1],
         sql!("0002_jobs.sql"),
         sql!("0003_listings.sql"),
-        sql!("0004_history.sql"),
+        NO_MIGRATION,
         sql!("0005_liveness.sql"),
         sql!("0006_capacity_index.sql"),
         sql!("0007_quotas.sql"),
@@ -57,7 +57,7 @@ pub const SERVICE: Service = Service {
         sql!("0010_output_search.sql"),
         sql!("0011_bounded_steps.sql"),
         sql!("0012_rollback.sql"),
-        sql!("0013_hooks.sql"),
+        NO_MIGRATION,
         sql!("0014_quiet_workers.sql"),
         sql!("0015_serializable.sql"),
         sql!("0016_array_tasks.sql"),

@@ -26,7 +26,6 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 
-use crate::jobs::is_not_installed;
 use crate::runner::{Deadline, Runners};
 use crate::{NOT_THERE, Registration, Scheduler, Task};
 use execute::{Supervision, execute};
@@ -405,11 +404,7 @@ impl<'a> Worker<'a> {
     async fn check_in(&mut self) -> Result<()> {
         let Registration { key, worker_id, .. } = self.options.registration;
         let tasks = self.tasks_in_hand();
-        let gone = match self.scheduler.check_in(key, worker_id, &tasks).await {
-            // The service has not been migrated yet.
-            Err(error) if is_not_installed(&error) => return Ok(()),
-            gone => gone?,
-        };
+        let gone = self.scheduler.check_in(key, worker_id, &tasks).await?;
         for task in &mut self.in_hand {
             task.cancel = task.cancel.take().filter(|_| !gone.contains(&task.id));
         }

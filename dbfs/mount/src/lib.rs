@@ -181,21 +181,13 @@ async fn join(
         let joined = Session::join_as(volume.clone(), id, description).await;
         Some(joined.map_err(io::Error::other)?)
     };
-    let is_migrated = volume.has_direct_writes().await.map_err(io::Error::other)?;
     let records_reads = volume.records_reads().await.map_err(io::Error::other)?;
     let (recalls, recalled) = hook();
     // Without the hook, a lease would be given back while it is in use.
     let leases = volume
         .range_leases()
         .filter(|_| volume.before_giving_back(recalls));
-    let state = State::new(
-        (volume, leases),
-        session,
-        top,
-        options,
-        is_migrated,
-        records_reads,
-    );
+    let state = State::new((volume, leases), session, top, options, records_reads);
     let _ = recalled.set(Arc::downgrade(&state));
     Ok(state)
 }

@@ -34,8 +34,6 @@ pub(crate) struct State {
     /// It is locked before `nodes` and the promises.
     pub known: Arc<Mutex<Known>>,
     pub write_back: Option<WriteBack>,
-    /// As [`Volume::has_direct_writes`], when the mount began.
-    pub is_migrated: bool,
     /// As [`Volume::records_reads`].
     pub records_reads: bool,
     /// See [`crate::Options::owner`].
@@ -92,7 +90,6 @@ impl State {
         session: Option<Session>,
         top: &Inode,
         options: crate::Options,
-        is_migrated: bool,
         records_reads: bool,
     ) -> Arc<Self> {
         let known = Arc::<Mutex<Known>>::default();
@@ -105,7 +102,6 @@ impl State {
             contents: Contents::new(callers.clone(), known.clone()),
             callers,
             write_back: (options.write_back && session.is_some()).then(WriteBack::default),
-            is_migrated,
             records_reads,
             owner: options.owner,
             observed: options.observes.then(Default::default),

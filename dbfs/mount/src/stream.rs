@@ -179,7 +179,7 @@ impl State {
     async fn claim_end(&self, file: &OpenFile, buffer: &Buffer) -> Option<Position> {
         let start = buffer.only_write(CLAIM_BYTES_MIN)?.offset;
         let is_paused = Some(Instant::now()) < lock(&file.stream).paused_until;
-        if !self.is_migrated || is_paused || file.kind() != Kind::Parallel {
+        if is_paused || file.kind() != Kind::Parallel {
             return None;
         }
         let claim = |volume: Volume| async move { volume.claim_end(file.number, start).await };

@@ -112,9 +112,6 @@ pub async fn check(client: &Client) -> Result<Vec<Problem>> {
 
 /// The files that may have unrecorded blocks.
 async fn claimed_inodes(client: &Client) -> Result<HashSet<i64>> {
-    if !super::direct::is_migrated(client).await? {
-        return Ok(HashSet::new());
-    }
     let sql = "SELECT inode FROM fs.block_claim WHERE first_unrecorded IS NOT NULL";
     let rows = client.read_all(sql, &[]).await?;
     rows.iter().map(|row| field(row, 0)).collect()

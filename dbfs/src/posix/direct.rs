@@ -10,8 +10,6 @@ use futures::future::join_all;
 use super::{Volume, WriteEffects, fresh_number};
 use crate::parallel::block_key;
 
-const IS_MIGRATED: &str = "SELECT to_regclass('fs.block_claim') IS NOT NULL";
-
 /// The right to store blocks of one file directly. Any other change of its content ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockClaim {
@@ -42,24 +40,12 @@ struct Share {
 /// Ends the claims of writers that have died, in all trees that the client may write. That deletes
 /// their unrecorded blocks.
 pub async fn end_idle_claims(client: &Client) -> Result<()> {
-    if is_migrated(client).await? {
-        // It may run twice. With a request id, a call that finds nothing would be a log entry.
-        while first_field(&client.read_all("SELECT fs.end_idle_claim()", &[]).await?)? {}
-    }
+    // It may run twice. With a request id, a call that finds nothing would be a log entry.
+    while first_field(&client.read_all("SELECT fs.end_idle_claim()", &[]).await?)? {}
     Ok(())
 }
 
-pub(super) async fn is_migrated(client: &Client) -> Result<bool> {
-    first_field(&client.read_all(IS_MIGRATED, &[]).await?)
-}
-
 impl Volume {
-    /// False if the service is still that of an earlier release. It then has neither claims nor
-    /// [`Volume::store_names_and_batch`].
-    pub async fn has_direct_writes(&self) -> Result<bool> {
-        is_migrated(&self.tree.client).await
-    }
-
     /// Claims what lies beyond the end of a file. None if the file is not parallel, or does not end at
     /// `start`, or is in a branch.
     pub async fn claim_end(&self, inode: i64, start: Option<i64>) -> Result<Option<BlockClaim>> {

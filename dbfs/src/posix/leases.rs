@@ -71,10 +71,7 @@ impl Volume {
         if self.tree.client.kind() != ServerKind::KernelDb {
             return Ok(false);
         }
-        match self.tree.client.read_all(sql, &[]).await {
-            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) => Ok(false),
-            rows => first_field(&rows?),
-        }
+        first_field(&self.tree.client.read_all(sql, &[]).await?)
     }
 
     /// As [`Volume::lease_directory`], where [`Volume::records_reads`]. It returns at most one entry,

@@ -29,16 +29,10 @@ impl Hold {
             Ok((first_field(&rows)?, field(first_row(&rows)?, 1)?))
         };
         let (stamp, is_held) = match stamp_of(client, time).await {
-            // The first read reports a bad time. A node of an earlier release has no holds.
+            // The first read reports a bad time.
             Ok(stamp) => hold(&stamp.to_string()).await.unwrap_or((stamp, false)),
             Err(error) if error.sqlstate() == Some(sqlstate::INVALID_DATETIME_FORMAT) => {
-                match hold(time).await {
-                    // A node of an earlier release has no snapshots, so the text is a bad time.
-                    Err(refusal) if refusal.sqlstate() == Some(sqlstate::SYNTAX_ERROR) => {
-                        return Err(error);
-                    }
-                    held => held?,
-                }
+                hold(time).await?
             }
             Err(error) => return Err(error),
         };

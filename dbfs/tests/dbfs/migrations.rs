@@ -75,6 +75,48 @@ async fn a_migration_is_atomic_and_concurrent_installers_apply_it_once() {
 }
 
 #[tokio::test]
+async fn changed_procedures_are_loaded_without_a_migration_but_never_by_an_older_program() {
+    let changed = Service {
+        procedures: &[(
+            "f.sql",
+            "CREATE OR REPLACE FUNCTION f() RETURNS int4 LANGUAGE sql AS 'SELECT 3';",
+        )],
+        ..FIRST
+    };
+    let replace = "CREATE OR REPLACE FUNCTION f() RETURNS int4 LANGUAGE sql AS 'SELECT 9'";
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let client = engine.client().await.unwrap();
+        let sql = engine.connect().await.unwrap();
+        assert!(FIRST.migrate(&client).await.unwrap());
+        query(&sql, replace).await;
+        assert!(!FIRST.migrate(&client).await.unwrap());
+        assert_eq!(query(&sql, "SELECT f()").await, "9");
+
+        let installers = (0..4).map(|_| async {
+            let client = engine.client().await.unwrap();
+            changed.migrate(&client).await.unwrap()
+        });
+        assert!(join_all(installers).await.contains(&true));
+        assert!(!changed.migrate(&client).await.unwrap());
+        assert_eq!(query(&sql, "SELECT f()").await, "3");
+        assert_eq!(query(&sql, VERSION).await, "1");
+
+        // A release has recorded no hash.
+        query(&sql, "DELETE FROM service_migration WHERE version = 0").await;
+        assert!(FIRST.migrate(&client).await.unwrap());
+        assert_eq!(query(&sql, "SELECT f()").await, "1");
+
+        let newer =
+            "UPDATE service_migration SET file = 'procedures 0 of 99.0.0' WHERE version = 0";
+        query(&sql, newer).await;
+        let refused = changed.migrate(&client).await.unwrap_err();
+        assert_eq!(refused.sqlstate(), Some("55000"));
+        assert_eq!(query(&sql, "SELECT f()").await, "1");
+    }
+}
+
+#[tokio::test]
 async fn an_installer_may_lose_every_migration_to_others() {
     // Each migration takes long enough for the other installers to meet it.
     const SLOW: (&str, &str) = ("n.sql", "SELECT pg_sleep(0.03);");
@@ -102,7 +144,8 @@ async fn a_directory_without_cut_size_is_migrated_with_its_files() {
             engine.client().await.unwrap(),
             engine.connect().await.unwrap(),
         );
-        client.install_schema(&dbfs::FILES).await.unwrap();
+        let files = [dbfs::SERVICE.migrations, dbfs::SERVICE.procedures].concat();
+        client.install_schema(&files).await.unwrap();
         let files = FileSystem::new(client.clone());
         files.create_user(NewUser::named("u")).await.unwrap();
         let older = "INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, cut_size)

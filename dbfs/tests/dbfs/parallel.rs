@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use dbfs::{FileSystem, Kind, NewUser, Tree};
-use dbos_client::testing::LocalCluster;
+use testkit::LocalCluster;
 
 const BLOCK: i32 = 8192;
 const LENGTH: usize = 300_000;

@@ -24,11 +24,8 @@ impl Broker {
     pub async fn open_topic(&self, name: &str) -> Result<Topic> {
         let sql = "SELECT shards FROM mq.topic_shard WHERE home = $1 AND topic = $2";
         let params: Params<'_> = &[&TOPICS_HOME, &name];
-        let shards = match self.client.read(TOPICS_HOME, sql, params).await {
-            Ok(rows) => rows.first().map_or(Ok(1), |row| field::<i32>(row, 0))?,
-            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_TABLE) => 1,
-            Err(error) => return Err(error),
-        };
+        let rows = self.client.read(TOPICS_HOME, sql, params).await?;
+        let shards = rows.first().map_or(Ok(1), |row| field::<i32>(row, 0))?;
         Ok(Topic {
             broker: self.clone(),
             name: name.into(),

@@ -203,13 +203,14 @@ async fn a_batch_that_is_not_packed_has_a_row_for_each_message() {
 }
 
 #[tokio::test]
-async fn waiting_messages_are_counted_in_the_table_of_a_release() {
+async fn waiting_messages_of_a_release_are_counted_after_its_migration() {
     let released =
         "INSERT INTO message (receiver_id, message_id, sender_id, data) VALUES (1, 1, 2, 'a')";
     for engine in engines() {
         let client = engine.as_ref().unwrap().client().await.unwrap();
         client.script(ipc::SERVICE.migrations[0].1).await.unwrap();
         client.script(released).await.unwrap();
+        ipc::SERVICE.migrate(&client).await.unwrap();
         let unread = Messages::new(client).unread_by_receiver().await;
         assert_eq!(unread.unwrap(), [(1, 1)]);
     }

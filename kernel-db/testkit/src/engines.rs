@@ -1,24 +1,14 @@
-//! For the services' own tests: every engine a service must work on, started for one test.
-//!
-//! Programs outside this repository use these paths, so the code stays here. Tests in this repository
-//! reach it through the `testkit` crate, which holds all other test support.
+//! Every engine that a service must work on, started for one test.
 
 use std::any::Any;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 use std::time::Duration;
 
+use dbos_client::launcher::{Launcher, node_url};
+use dbos_client::local_postgres::{LocalPostgres, Settings};
+use dbos_client::{Client, Error, Options, Result, Target};
 use tokio_postgres::NoTls;
-
-use crate::answer::Rows;
-use crate::cache::{Cache, Kept, Question};
-use crate::client::{Client, Options};
-use crate::error::{Error, Result};
-use crate::key::PartitionKey;
-use crate::launcher::{Launcher, node_url};
-use crate::local_postgres::{LocalPostgres, Settings};
-use crate::target::Target;
 
 /// What happens by itself has happened by then, on a machine that stands still for seconds too.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -101,47 +91,6 @@ pub struct LocalCluster {
     nodes: u16,
 }
 
-/// A client's read cache without a client, for the benchmark of its hits.
-pub struct FullCache(Cache);
-
-impl FullCache {
-    /// Answers of one row with one value of `bytes` bytes, to `sql` with each of the keys. They stay for an hour.
-    pub fn new<'a>(
-        sql: &str,
-        keys: impl Iterator<Item = [PartitionKey<'a>; 3]>,
-        bytes: usize,
-    ) -> Result<Self> {
-        let cache = Cache::new(usize::MAX, Duration::from_secs(3600));
-        let question = Question {
-            sql: sql.into(),
-            params: Arc::new([]),
-        };
-        for (lease, key) in (0..).zip(keys) {
-            if let Err(miss) = cache.look_up(sql, &key) {
-                let rows = Arc::new(Rows::of_bytes(&vec![7; bytes])?);
-                cache.keep(
-                    miss,
-                    &rows,
-                    (
-                        crate::cache::Grantor {
-                            partition: 0,
-                            partitions: 1,
-                        },
-                        lease,
-                    ),
-                    &question,
-                );
-            }
-        }
-        Ok(Self(cache))
-    }
-
-    /// As [`Client::kept`].
-    pub fn kept<T>(&self, look: impl FnOnce(&mut Kept<'_>) -> Option<T>) -> Option<T> {
-        self.0.kept(look)
-    }
-}
-
 /// As many as a cluster takes from its `--port` on: for SQL, for nodes and for metrics.
 const PORTS: u16 = 160;
 
@@ -159,7 +108,7 @@ impl LocalCluster {
         }
         // Tests run side by side, each in a home and on ports of its own.
         let port = crate::ports::free(PORTS);
-        let name = format!("dbos-test-{}", uuid::Uuid::new_v4().simple());
+        let name = format!("dbos-test-{:032x}", rand::random::<u128>());
         let home = std::env::temp_dir().join(name);
         let mut cluster = Self {
             launcher: launcher(&home, port)?,
@@ -224,7 +173,7 @@ impl Drop for LocalCluster {
 
 /// Runs [`binary`] in `home`. New clusters look for ports from `first_port` on and do not
 /// preallocate log files.
-pub fn launcher(home: &Path, first_port: u16) -> Result<Launcher> {
+pub(crate) fn launcher(home: &Path, first_port: u16) -> Result<Launcher> {
     Ok(Launcher::new(&binary()?, home)
         .env("DBOS_FIRST_PORT", first_port.to_string())
         .env("DBOS_LOG_PREFILL_BYTES", "0"))

@@ -38,7 +38,7 @@ impl Home {
         let dir = tempfile::Builder::new().prefix("dbos-home-").tempdir();
         let dir = dir.expect("a temporary directory");
         let port = free_ports(PORTS);
-        let launcher = dbos_client::testing::launcher(dir.path(), port);
+        let launcher = crate::engines::launcher(dir.path(), port);
         let launcher = launcher.unwrap_or_else(|error| panic!("{error}"));
         Self {
             launcher: launcher.env("TMPDIR", dir.path()),

@@ -27,6 +27,7 @@
 //! Left out: a test process that is killed with SIGKILL leaves its servers running.
 
 mod configs;
+mod engines;
 pub mod fuzz;
 mod home;
 pub mod manual;
@@ -43,7 +44,7 @@ mod wait;
 pub use configs::Configs;
 pub use dbos_client::local_postgres::LocalPostgres;
 pub use dbos_client::ports::{self, free as free_ports};
-pub use dbos_client::testing::{Engine, LocalCluster, binary, engines, leader};
+pub use engines::{Engine, LocalCluster, binary, engines, leader};
 pub use home::{Ended, Home};
 pub use postgres::{postgres, postgres_programs};
 pub use processes::{NodeProcesses, Program, child_config};

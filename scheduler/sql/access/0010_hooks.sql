@@ -1,4 +1,4 @@
--- The rules replace the hooks of the procedures that 0013_hooks.sql has loaded.
+-- The rules replace the hooks of the procedures of the service.
 
 DROP FUNCTION IF EXISTS sched.require_own_job(int4, uuid, int8);
 

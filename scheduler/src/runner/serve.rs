@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use dbos_client::attribution;
 use rustix::process::{
-    Pid, PidfdFlags, Resource, Signal, getpid, getsid, pidfd_open, prlimit, set_child_subreaper,
-    setsid,
+    Pid, PidfdFlags, Resource, Signal, getpid, pidfd_open, prlimit, set_child_subreaper,
 };
 
 use super::cgroup::Group;
@@ -34,10 +33,6 @@ const BACKLOG_WAIT: Duration = Duration::from_millis(200);
 
 /// Runs the tasks that arrive on standard input, a socket, until the worker closes it.
 pub fn serve() -> io::Result<()> {
-    // A worker of an older build leaves this to the runner.
-    if getsid(None)? != getpid() {
-        setsid()?;
-    }
     set_child_subreaper(Some(getpid()))?;
     sys::close_descriptors_on_exec();
     sys::reset_signals();

@@ -23,8 +23,7 @@ impl Quiet {
     /// `None` if the worker must go on as before.
     pub async fn begin(scheduler: &Scheduler, options: &Options) -> Option<Self> {
         let Registration { key, worker_id, .. } = options.registration;
-        let began =
-            async { is_supported(scheduler.client()).await && rest(scheduler, options).await };
+        let began = async { is_supported(scheduler.client()) && rest(scheduler, options).await };
         // The worker's heartbeats wait meanwhile.
         if timeout(options.heartbeat, began).await != Ok(true) {
             return None;

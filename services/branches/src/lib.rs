@@ -54,25 +54,24 @@ pub const LIFETIME_MAX: Duration = Duration::from_secs(90 * 86_400);
 /// For a session that merges. A merge takes as long as its changes need.
 pub const MERGE_SETTINGS: &str =
     "SET statement_timeout = 0; SET default_transaction_isolation = 'read committed'";
-const HAS_BRANCHES: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.branch')";
 
 /// Installs [`SERVICE`] if the server has branches. Returns true if it has changed something.
 pub async fn install(client: &dbos_client::Client) -> dbos_client::Result<bool> {
-    let sql = format!("{HAS_BRANCHES} AND current_setting('is_superuser') = 'on'");
+    let sql = "SELECT current_setting('is_superuser') = 'on'";
     let may_install =
-        client.kind() == ServerKind::KernelDb && first_field(&client.read_all(&sql, &[]).await?)?;
+        client.kind() == ServerKind::KernelDb && first_field(&client.read_all(sql, &[]).await?)?;
     Ok(may_install && SERVICE.migrate(client).await?)
 }
 
 /// Fails unless the server has branches. Returns true if the database has [`SERVICE`].
 pub async fn require_kernel(client: &Client) -> Result<bool> {
-    let sql = format!("{HAS_BRANCHES}, to_regclass('dbos_branch.effect') IS NOT NULL");
-    let row = client.query_one(&sql, &[]).await?;
-    if row.get(0) {
-        return Ok(row.get(1));
+    if dbos_operation::db::server_kind(client).await? == ServerKind::PostgreSql {
+        return Err(
+            Failure::new("branches need the kernel (0A000)").hint("this server is PostgreSQL")
+        );
     }
-    Err(Failure::new("branches need the kernel (0A000)")
-        .hint("this server is PostgreSQL, or a node of an earlier release"))
+    let sql = "SELECT to_regclass('dbos_branch.effect') IS NOT NULL";
+    Ok(client.query_one(sql, &[]).await?.get(0))
 }
 
 /// Returns the stamp of the new branch's base.

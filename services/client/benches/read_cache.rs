@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use criterion::{Criterion, criterion_group, criterion_main};
 use dbos_client::PartitionKey;
-use dbos_client::testing::FullCache;
+use dbos_client::full_cache::FullCache;
 
 /// As in the `dbos` binary.
 use mimalloc as _;

@@ -1,4 +1,5 @@
--- One row for each numbered SQL file of a service that has been applied.
+-- One row for each numbered SQL file of a service that has been applied. Version 0 records the
+-- procedures.
 CREATE TABLE IF NOT EXISTS service_migration (
     service    text        NOT NULL,
     version    int4        NOT NULL,

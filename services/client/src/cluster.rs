@@ -36,6 +36,15 @@ pub enum ServerKind {
     PostgreSql,
 }
 
+impl ServerKind {
+    /// The kind of a server whose `version()` returns `version`. Fails with 55000 for a node that is
+    /// too old for this program.
+    pub fn of(version: &str) -> Result<Self> {
+        crate::version::require_recent_node(version)?;
+        Ok(kind_of(version))
+    }
+}
+
 /// A node as the cluster itself lists it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
@@ -77,8 +86,6 @@ struct Control {
     refreshed: Option<Instant>,
     /// What the node returned at the last `follow`.
     marks: Option<Marks>,
-    /// The node is of the previous release.
-    lacks_marks: bool,
     /// Of the connection on which the node pushes its changes.
     pushes: Option<Arc<Notify>>,
 }
@@ -102,11 +109,10 @@ impl Cluster {
             connection: Some(connection),
             refreshed: None,
             marks: None,
-            lacks_marks: false,
             pushes: None,
         };
         Ok(Self {
-            kind: kind_of(&version),
+            kind: ServerKind::of(&version)?,
             version,
             topology: Mutex::new(Arc::new(Topology {
                 nodes: Vec::new(),
@@ -170,9 +176,7 @@ impl Cluster {
         {
             before.iter_mut().for_each(|marks| marks.topology.clear());
         }
-        if let Some(connection) = &control.connection
-            && !control.lacks_marks
-        {
+        if let Some(connection) = &control.connection {
             let notified = Arc::clone(&connection.wire.notified);
             let listens = control
                 .pushes
@@ -183,7 +187,8 @@ impl Cluster {
                     control.marks = marks;
                     control.pushes = Some(notified);
                 }
-                Ok(Err(Failure::Answered(_))) => control.lacks_marks = true,
+                // The node has refused the query, and the connection still works.
+                Ok(Err(Failure::Answered(_))) => {}
                 _ => control.connection = None,
             }
         }
@@ -210,7 +215,6 @@ impl Cluster {
         let kept = control
             .connection
             .take_if(|connection| connection.is_usable());
-        control.lacks_marks &= kept.is_some();
         let (topology, connection) = self.told(kept).await?;
         control.connection = Some(connection);
         control.refreshed = Some(Instant::now());

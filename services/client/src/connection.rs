@@ -66,8 +66,8 @@ pub struct Connection<W: Wire = Library> {
     statements: Mutex<HashMap<Box<str>, Arc<Prepared<W>>>>,
     /// The number the server will give the next request; `None` when that is not known.
     next: Mutex<Option<u64>>,
-    /// Locked after `next`. `None` if the server does not know the setting.
-    window: Mutex<Option<Window>>,
+    /// Locked after `next`.
+    window: Mutex<Window>,
     retired: AtomicBool,
     flushes_last: AtomicBool,
 }
@@ -78,38 +78,19 @@ impl<W: Wire> Connection<W> {
         endpoint: &Endpoint,
         session: Option<SessionStart>,
     ) -> BoxFuture<'_, Result<Self, Failure>> {
-        Box::pin(Self::open_any_release(endpoint, session))
+        Box::pin(Self::open_for(endpoint, session))
     }
 
-    async fn open_any_release(
-        endpoint: &Endpoint,
-        session: Option<SessionStart>,
-    ) -> Result<Self, Failure> {
-        match Self::open_for(endpoint, session, true).await {
-            // Release 46ffae7 refuses the option that names the partition.
-            Err(Failure::Answered(error) | Failure::NotSent(error))
-                if endpoint.partition.is_some()
-                    && error.sqlstate() == Some(sqlstate::UNDEFINED_OBJECT) =>
-            {
-                Self::open_for(endpoint, session, false).await
-            }
-            opened => opened,
-        }
-    }
-
-    async fn open_for(
-        endpoint: &Endpoint,
-        session: Option<SessionStart>,
-        names_partition: bool,
-    ) -> Result<Self, Failure> {
+    async fn open_for(endpoint: &Endpoint, session: Option<SessionStart>) -> Result<Self, Failure> {
         let mut login = endpoint.login.clone();
         let session_options = session.map(|SessionStart { id, next }| {
             format!(
                 "-c dbos.session={id:032x} -c dbos.request={next} -c dbos.pipeline_order=partition"
             )
         });
-        let partition = endpoint.partition.filter(|_| names_partition);
-        let partition = partition.map(|p| format!("-c dbos_client.partition={p}"));
+        let partition = endpoint
+            .partition
+            .map(|p| format!("-c dbos_client.partition={p}"));
         let options: Vec<String> = session_options.into_iter().chain(partition).collect();
         if !options.is_empty() {
             login.config.options(options.join(" "));
@@ -125,7 +106,7 @@ impl<W: Wire> Connection<W> {
             session: session.map(|s| s.id),
             statements: Mutex::default(),
             next: Mutex::new(session.map(|s| s.next)),
-            window: Mutex::new(Some(Window::new())),
+            window: Mutex::new(Window::new()),
             retired: AtomicBool::new(false),
             flushes_last: AtomicBool::new(false),
         })
@@ -233,7 +214,7 @@ impl<W: Wire> Connection<W> {
                 return query.as_mut().poll(cx);
             }
             let mut next = lock(&self.next);
-            let size = (lock(&self.window).as_mut()).and_then(|w| w.admit(number, oldest));
+            let size = lock(&self.window).admit(number, oldest);
             resize = size.and_then(|size| begin(self.set(window::SETTING, size), cx));
             // I11: the number and the request go onto the wire in one step, or the server would count differently.
             if again {
@@ -253,10 +234,11 @@ impl<W: Wire> Connection<W> {
             first
         })
         .await;
+        // The server's window may be too narrow, so the connection takes no further calls.
         if let Some(resize) = resize
-            && let Err(error) = resize.await
+            && resize.await.is_err()
         {
-            self.give_up_window(&error);
+            self.retire();
         }
         // The answer to the SET came before the query's. A server that refuses it is not to be given numbers.
         if let Some(set) = set
@@ -271,17 +253,6 @@ impl<W: Wire> Connection<W> {
             prepared.learn_counting(number, show.await.ok().flatten());
         }
         result.map_err(|error| self.failure(error, polls == 1))
-    }
-
-    /// Release 46ffae7 does not know the setting. After any other error the server's window may be
-    /// too narrow, so the connection takes no further calls.
-    fn give_up_window(&self, error: &WireError) {
-        if matches!(error, WireError::Server(e) if e.sqlstate() == Some(sqlstate::UNDEFINED_OBJECT))
-        {
-            *lock(&self.window) = None;
-        } else {
-            self.retire();
-        }
     }
 
     /// Sets the number of the next request, or the window.
@@ -332,7 +303,7 @@ impl Connection<Lean> {
         let mut next = lock(&self.next);
         let mut window = lock(&self.window);
         let mut admitted = *window;
-        let resize = admitted.as_mut().and_then(|w| w.admit(number, oldest));
+        let resize = admitted.admit(number, oldest);
         if *next != Some(number) || resize.is_some() {
             return None;
         }

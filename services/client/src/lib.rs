@@ -29,6 +29,8 @@ mod client;
 mod cluster;
 mod connection;
 mod error;
+#[doc(hidden)]
+pub mod full_cache;
 mod hosts;
 mod key;
 mod lane;
@@ -46,10 +48,9 @@ mod retry;
 mod rows;
 mod stagger;
 mod target;
-#[doc(hidden)]
-pub mod testing;
 mod transport;
 mod unix_socket;
+mod version;
 mod window;
 mod wire;
 
@@ -66,7 +67,7 @@ pub use login::{
     CREDENTIAL_VARIABLES, Driver, Login, cancel, first_login, url_encode,
     without_inherited_demands, without_password,
 };
-pub use migrations::{Service, SqlFile};
+pub use migrations::{NO_MIGRATION, Service, SqlFile};
 pub use rows::{field, first_field, first_row};
 pub use stagger::first_success;
 pub use target::{RELAY_DIRECTORY, Target};

@@ -1,22 +1,27 @@
 //! Versioned migrations of a service's tables and procedures.
 //!
 //! A migration is a numbered SQL file. It commits in one transaction with its row in the table
-//! `service_migration`, so it is applied once, also by concurrent or interrupted installers. The
-//! procedures are loaded in the transaction of the last migration. A release that changes a
-//! procedure must therefore add a migration, even one that holds only a comment.
+//! `service_migration`, so it is applied once, also by concurrent or interrupted installers.
 //!
-//! Version 1 is the schema that a cluster may have without any record. It creates only what is
-//! missing, and so keeps a procedure that the user has replaced.
+//! The procedures are loaded in the transaction of the last migration. The row of version 0 records
+//! their hash, and the version of the program. An installer whose procedures have another hash loads
+//! them again, so a change of a procedure needs no migration. With the same hash it creates only what
+//! is missing, and so keeps a procedure that the user has replaced.
 
 use std::time::{Duration, Instant};
 
 use crate::client::{Client, WAIT_FOR_CHANGE};
 use crate::cluster::ServerKind;
 use crate::error::{Class, Error, Result};
-use crate::rows::{field, first_field};
+use crate::rows::{field, first_field, first_row};
+use crate::version;
 
 /// The name and the text of an SQL file.
 pub type SqlFile = (&'static str, &'static str);
+
+/// Stands for a version that changes no table. Clusters have recorded it, so the later ones keep
+/// their numbers.
+pub const NO_MIGRATION: SqlFile = ("", "");
 
 const CREATE_RECORD: &str = include_str!("../sql/migration.sql");
 /// The tests check the bodies. A node compiles each one when it is first called.
@@ -29,6 +34,9 @@ const TABLES: &str = "SELECT relname::text, \
 const PROCEDURES: &str = "SELECT proname::text, \
     (SELECT nspname::text FROM pg_namespace n WHERE n.oid = pronamespace), \
     pg_function_is_visible(oid) FROM pg_proc WHERE proname::text = ANY ($1)";
+/// The newest migration of the service `$1`, and the record of its procedures.
+const RECORDED: &str = "SELECT coalesce(max(version), 0), max(file) FILTER (WHERE version = 0) \
+    FROM service_migration WHERE service = $1";
 /// Failed attempts at one migration that may be due to another installer.
 const CONFLICTS_MAX: u32 = 5;
 /// How long one migration is repeated while leaders change or its statements time out.
@@ -47,7 +55,7 @@ pub struct Service {
     /// Files in which each procedure starts a line with `CREATE OR REPLACE FUNCTION`.
     pub procedures: &'static [SqlFile],
     /// Procedures that users are invited to replace, each with the MD5 of a body that an earlier
-    /// release installed. A migration renews such a procedure only if it has one of those bodies.
+    /// release installed. An installer renews such a procedure only if it has one of those bodies.
     pub replaceable: &'static [(&'static str, &'static str)],
 }
 
@@ -56,6 +64,8 @@ struct Installed {
     /// The newest recorded migration, or 0.
     version: usize,
     lacks_a_table: bool,
+    /// The recorded procedures are not this program's.
+    has_other_procedures: bool,
     /// The definitions of the procedures that do not exist.
     missing: String,
     /// The replaceable procedures that have no body of an earlier release.
@@ -63,8 +73,8 @@ struct Installed {
 }
 
 impl Service {
-    /// Applies the pending migrations and creates missing procedures. Returns false if the service
-    /// was up to date. Fails with 55000 if a newer program has migrated the service.
+    /// Applies the pending migrations, and loads the procedures that are new or missing. Returns false
+    /// if the service was up to date. Fails with 55000 if a newer program has installed the service.
     pub async fn migrate(&self, client: &Client) -> Result<bool> {
         let (mut changed, mut conflicts) = (false, 0);
         let mut progress = Instant::now();
@@ -134,27 +144,82 @@ impl Service {
         Ok(true)
     }
 
+    /// Fails with 42P01 unless all tables of the service exist. It needs no privilege on them.
+    pub async fn require_tables(&self, client: &Client) -> Result<()> {
+        let sql = "SELECT count(name::regclass) FROM unnest($1::text[]) name";
+        client.read_all(sql, &[&self.tables]).await.map(drop)
+    }
+
     async fn inspect(&self, client: &Client) -> Result<Installed> {
         let wanted = [self.tables, &["service_migration"]].concat();
         let tables = existing(client, TABLES, &wanted).await?;
         let has_table = |name: &str| tables.iter().any(|table| table == name);
         let mut version = 0;
+        let mut has_other_procedures = !self.procedures.is_empty();
         if has_table("service_migration") {
-            let sql = "SELECT coalesce(max(version), 0) FROM service_migration WHERE service = $1";
-            version = first_field::<i32>(&client.read_all(sql, &[&self.name]).await?)?;
+            let rows = client.read_all(RECORDED, &[&self.name]).await?;
+            version = usize::try_from(first_field::<i32>(&rows)?).unwrap_or(0);
+            if let Some(record) = field::<Option<&str>>(first_row(&rows)?, 1)? {
+                has_other_procedures = self.differs_from(record)?;
+            }
         }
-        let version = usize::try_from(version).unwrap_or(0);
-        // A last migration after the first one loads all procedures.
-        let loads_all = version < self.migrations.len() && self.migrations.len() > 1;
+        let loads_all = version < self.migrations.len() || has_other_procedures;
         Ok(Installed {
             version,
             lacks_a_table: !self.tables.iter().all(|table| has_table(table)),
-            missing: match loads_all {
-                true => String::new(),
-                false => self.missing(client).await?,
+            has_other_procedures,
+            missing: if loads_all {
+                String::new()
+            } else {
+                self.missing(client).await?
             },
             replaced: self.replaced(client).await?,
         })
+    }
+
+    fn procedures_hash(&self) -> String {
+        let mut hash = xxhash_rust::xxh3::Xxh3::new();
+        for (_, sql) in self.procedures {
+            hash.update(sql.as_bytes());
+        }
+        format!("{:016x}", hash.digest())
+    }
+
+    /// True if `record`, which is `procedures HASH of VERSION`, has another hash. Procedures never go
+    /// back to those of an older program.
+    fn differs_from(&self, record: &str) -> Result<bool> {
+        let mut words = record.split(' ');
+        if words.nth(1) == Some(&self.procedures_hash()) {
+            return Ok(false);
+        }
+        let installer = words.next_back().unwrap_or_default();
+        if version::numbers(installer) > version::numbers(version::OWN) {
+            return Err(too_new(format!(
+                "the {} service has the procedures of dbos {installer}, but this program is {}",
+                self.name,
+                version::OWN
+            )));
+        }
+        Ok(true)
+    }
+
+    /// Loads all procedures but the replaced ones, and records that.
+    fn load_procedures(&self, found: &Installed) -> String {
+        if self.procedures.is_empty() {
+            return String::new();
+        }
+        let mut sql = format!(
+            "INSERT INTO service_migration (service, version, file) \
+             VALUES ('{}', 0, 'procedures {} of {}') \
+             ON CONFLICT (service, version) DO UPDATE SET file = excluded.file, applied_at = now();\n",
+            self.name,
+            self.procedures_hash(),
+            version::OWN
+        );
+        let all = self.procedures.iter().flat_map(|(_, sql)| definitions(sql));
+        let renewed = all.filter(|(name, _)| !found.replaced.iter().any(|kept| kept == name));
+        sql.extend(renewed.map(|(_, text)| format!("{text}\n")));
+        sql
     }
 
     async fn missing(&self, client: &Client) -> Result<String> {
@@ -187,19 +252,20 @@ impl Service {
     fn next_step(&self, found: &Installed) -> Result<Option<(&'static str, String)>> {
         let (name, newest) = (self.name, self.migrations.len());
         if found.version > newest {
-            let message = format!(
+            return Err(too_new(format!(
                 "the {name} service has schema version {}, but this program knows only {newest}",
                 found.version
-            );
-            let error =
-                Error::request(message).sqlstate_is(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE);
-            return Err(error.hint("use a newer version of this program"));
+            )));
         }
         let start_over = found.version == newest && found.lacks_a_table;
         let applied = if start_over { 0 } else { found.version };
         let Some((file, migration)) = self.migrations.get(applied) else {
-            let procedures = (name, found.missing.clone());
-            return Ok(Some(procedures).filter(|(_, sql)| !sql.is_empty()));
+            let sql = if found.has_other_procedures {
+                format!("{UNCHECKED_BODIES}{}", self.load_procedures(found))
+            } else {
+                found.missing.clone()
+            };
+            return Ok((!sql.is_empty()).then_some((name, sql)));
         };
         let mut sql = format!("{CREATE_RECORD}{UNCHECKED_BODIES}");
         if start_over {
@@ -211,15 +277,17 @@ impl Service {
             "INSERT INTO service_migration (service, version, file) \
              VALUES ('{name}', {version}, '{file}');\n{migration}\n"
         );
-        if version == newest && version == 1 {
-            sql += &found.missing;
-        } else if version == newest {
-            let all = self.procedures.iter().flat_map(|(_, sql)| definitions(sql));
-            let renewed = all.filter(|(name, _)| !found.replaced.iter().any(|kept| kept == name));
-            sql.extend(renewed.map(|(_, text)| format!("{text}\n")));
+        if version == newest {
+            sql += &self.load_procedures(found);
         }
         Ok(Some((file, sql)))
     }
+}
+
+fn too_new(message: String) -> Error {
+    Error::request(message)
+        .sqlstate_is(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE)
+        .hint("use a newer version of this program")
 }
 
 /// The names by which the objects of `names` that exist can be written. A name may have a schema.

@@ -163,27 +163,12 @@ impl Offer {
         is_same && own.is_loopback() && port == self.address.port()
     }
 
-    /// As [`Login::connect`], leaves the attribution out for a node that does not know it.
     async fn log_in<W: Wire>(
         &self,
         wanted: Transport,
         login: &Login,
     ) -> std::io::Result<(W, Transport)> {
-        let is_unknown_setting = |error: &std::io::Error| {
-            let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-            cause.and_then(tokio_postgres::Error::code) == Some(&SqlState::UNDEFINED_OBJECT)
-        };
-        match self.connect(wanted, &login.attributed()).await {
-            Err(error) if is_unknown_setting(&error) => self.connect(wanted, &login.config).await,
-            connected => connected,
-        }
-    }
-
-    async fn connect<W: Wire>(
-        &self,
-        wanted: Transport,
-        config: &Config,
-    ) -> std::io::Result<(W, Transport)> {
+        let config = &login.attributed();
         if wanted != Transport::SharedMemory {
             let wire = W::over(UnixSocket::new(self.dial("").await?)?, config).await;
             return Ok((wire.map_err(std::io::Error::other)?, Transport::Unix));

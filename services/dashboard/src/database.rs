@@ -299,11 +299,9 @@ async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection
     let (client, socket) = connected.map_err(|_| no_response())??;
     if purpose == Purpose::Read {
         let guarded = client.batch_execute("SET dbos.side_effects = off");
-        match timeout(CONNECT_TIMEOUT, guarded).await {
-            // A node of an earlier release does not know the setting.
-            Ok(Err(error)) if error.code() == Some(&SqlState::UNDEFINED_OBJECT) => {}
-            result => result.map_err(|_| no_response())??,
-        }
+        timeout(CONNECT_TIMEOUT, guarded)
+            .await
+            .map_err(|_| no_response())??;
     }
     let scope = scope.clone();
     Ok(Connection {

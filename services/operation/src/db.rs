@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::time::Duration;
 
-use dbos_client::{Error, Login, url_encode, without_password};
+use dbos_client::{Error, Login, ServerKind, url_encode, without_password};
 use futures::future::BoxFuture;
 use tokio_postgres::error::DbError;
 use tokio_postgres::{AsyncMessage, Client, SimpleQueryMessage};
@@ -45,6 +45,12 @@ pub async fn connect_to_database(target: &dyn Servers, database: Option<&str>) -
         Some(_) => not_connected(&urls, &error),
         None => target.unanswered(not_connected(&urls, &error)),
     })
+}
+
+/// Tells a node from PostgreSQL.
+pub async fn server_kind(client: &Client) -> Result<ServerKind> {
+    let row = client.query_typed_one("SELECT version()", &[]).await?;
+    Ok(ServerKind::of(row.try_get(0)?)?)
 }
 
 /// The same URLs with another database.

@@ -4,8 +4,8 @@ use dbos_client::{Class, Client, Error, Options};
 
 use crate::{Failure, Result, Servers};
 
-/// For a service whose tables or procedures are missing, perhaps only those that are new.
-pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to install all services on a local cluster, or run `dbos install`, `dbos task install`, `dbos msg install` or `dbos fs install`. Use the same --name or --target as in this command";
+/// For a service whose tables, columns or procedures are missing, perhaps only those that are new.
+pub const NOT_INSTALLED: &str = "the service is not installed, or not migrated: finish the upgrade if one is under way, then run `dbos up` on a local cluster, or `dbos install`. Use the same --name or --target as in this command";
 
 /// For a command that shares something in a database without the services' access rules.
 pub const NO_ACCESS_CONTROL: &str = "nothing can be shared, because this database has no access control for the service; `dbos up --secure` and `dbos install --access-rules` install it";
@@ -90,6 +90,7 @@ impl From<Error> for Failure {
                 _,
             ) => failure.hint(NOT_INSTALLED),
             (_, Some(hint)) => failure.hint(hint),
+            (Some(sqlstate::UNDEFINED_COLUMN), None) => failure.hint(NOT_INSTALLED),
             _ => failure,
         }
     }

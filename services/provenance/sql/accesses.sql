@@ -3,9 +3,6 @@
 --
 -- All functions run with their caller's rights, so a caller learns only what its events show.
 
-CREATE SCHEMA IF NOT EXISTS provenance;
-GRANT USAGE ON SCHEMA provenance TO PUBLIC;
-
 -- True for a detached file, and for the temporary names of `dbos fs put` and `dbos fs rm`.
 CREATE OR REPLACE FUNCTION provenance.is_hidden(parent text, name text) RETURNS bool LANGUAGE sql IMMUTABLE AS $$
     SELECT starts_with(parent, '~') OR name ~ '^\..*\.[0-9a-f]{32}\.part$'
@@ -97,13 +94,6 @@ SELECT object, block, count(*) AS writes,
 FROM provenance.accesses_between('-infinity', 'infinity') WHERE action IN ('write', 'delete') GROUP BY object, block;
 
 GRANT SELECT ON provenance.accesses, provenance.writers TO PUBLIC;
-
--- Who may use which data. An administrator fills it for provenance.check_rights.
-CREATE TABLE IF NOT EXISTS provenance.data_right (
-    holder text NOT NULL,
-    object text NOT NULL,  -- a file, message or row, or all of a `table:NAME` or `queue:NAME`
-    PRIMARY KEY (holder, object)
-);
 
 -- Compares the reads of the last hour with those of a usual hour. Read events may be repeated, so an
 -- actor counts once a second.

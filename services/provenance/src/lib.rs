@@ -5,7 +5,7 @@
 
 pub mod statements;
 
-use dbos_client::{Client, Error, Result, ServerKind, Service, first_field};
+use dbos_client::{Client, Error, Result, ServerKind, Service};
 
 macro_rules! sql_file {
     ($name:literal) => {
@@ -21,9 +21,6 @@ pub mod forget;
 pub mod governance;
 pub mod undo;
 
-const LACKS_SCHEMA: &str =
-    "SELECT NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'provenance')";
-
 /// The views and functions that answer questions.
 pub const SERVICE: Service = Service {
     name: "provenance",
@@ -35,38 +32,13 @@ pub const SERVICE: Service = Service {
     ],
     migrations: &[sql_file!("0001_accesses.sql")],
     procedures: &[
+        sql_file!("accesses.sql"),
         sql_file!("subjects.sql"),
         sql_file!("lineage.sql"),
         sql_file!("activity.sql"),
         sql_file!("past.sql"),
     ],
     replaceable: &[],
-};
-
-/// Renews the functions of [`SERVICE`]. This is no migration of that service, because the history
-/// service of the last release would then refuse the schema.
-const RENEWAL: Service = Service {
-    name: "provenance index",
-    tables: &[],
-    migrations: &[
-        sql_file!("0001_accesses.sql"),
-        sql_file!("0002_procedures.sql"),
-        sql_file!("0003_unrecorded_blocks.sql"),
-    ],
-    ..SERVICE
-};
-
-/// [`SERVICE`] for a database without the schema. Its functions are the newest, so the same
-/// transaction records [`RENEWAL`], which would only load them a second time.
-const FIRST_INSTALLATION: Service = Service {
-    migrations: &[(
-        SERVICE.migrations[0].0,
-        concat!(
-            include_str!("../sql/0001_accesses.sql"),
-            include_str!("../sql/record_renewal.sql")
-        ),
-    )],
-    ..SERVICE
 };
 
 /// Fails with 0A000 unless the server captures events.
@@ -83,8 +55,6 @@ pub fn require_kernel(client: &Client) -> Result<()> {
 /// Brings the schema up to date. Returns false if it was.
 pub async fn install(client: &Client) -> Result<bool> {
     require_kernel(client)?;
-    let is_new = first_field(&client.read_all(LACKS_SCHEMA, &[]).await?)?;
-    let service = if is_new { FIRST_INSTALLATION } else { SERVICE };
-    let questions = service.migrate(client).await? | RENEWAL.migrate(client).await?;
+    let questions = SERVICE.migrate(client).await?;
     Ok(alerts::SERVICE.migrate(client).await? || questions)
 }

@@ -24,7 +24,5 @@ pub const LEAK: &str = include_str!("../sql/commands/leak.sql");
 pub const SINCE: &str = include_str!("../sql/commands/since.sql");
 /// How many events were not recorded since a time.
 pub const LOST: &str = "SELECT * FROM dbos_provenance_lost($1::text::timestamptz, 'infinity')";
-/// The same for a node of release 0.1, which must decode every event of the period.
-pub const LOST_BY_SCAN: &str = include_str!("../sql/commands/lost.sql");
 /// A warning for each consumer that holds back much of a journal.
 pub const LAGGING_CONSUMERS: &str = include_str!("../sql/commands/lagging_consumers.sql");

@@ -158,9 +158,6 @@ impl State {
             .await
         {
             Ok(Some(leased)) => leased,
-            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) => {
-                return lock(&self.known).pauses.pause_all();
-            }
             // The read without a lease reports an error.
             Ok(None) | Err(_) => return,
         };

@@ -19,8 +19,6 @@ const BURST: u32 = 16;
 pub(crate) struct Pauses {
     /// Each directory's last pause: its end and its length.
     directories: HashMap<i64, (Instant, Duration)>,
-    /// The cluster has no leases on ranges yet.
-    all_until: Option<Instant>,
     /// The recalled leases that the mount did not know of. Their grant may still be on its way.
     surprises: HashMap<LeaseId, Instant>,
     /// The start of the last second with recalls, and their number.
@@ -35,7 +33,7 @@ impl Pauses {
             .directories
             .entry(directory)
             .or_insert((now, Duration::ZERO));
-        let may_ask = *until <= now && self.all_until.is_none_or(|until| until <= now);
+        let may_ask = *until <= now;
         if may_ask {
             *until = now + PAUSE_MIN;
         }
@@ -47,10 +45,6 @@ impl Pauses {
             Some((until, length)) if !length.is_zero() => *until = Instant::now(),
             _ => drop(self.directories.remove(&directory)),
         }
-    }
-
-    pub fn pause_all(&mut self) {
-        self.all_until = Some(Instant::now() + PAUSE_MAX);
     }
 
     /// Notes the recall of a lease that was granted at `taken`. True if the mount should give back all.

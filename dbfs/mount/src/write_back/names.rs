@@ -114,9 +114,7 @@ impl State {
     /// The entry, if it is the only name of a file.
     fn movable_file(&self, known: &mut Known, (directory, name): Entry<'_>) -> Option<Inode> {
         let file = known.child(directory, name)??;
-        let is_batchable = self.is_migrated || known.batch.get(file.number).is_some();
-        (is_batchable && !file.is_directory() && file.links == 1 && file.name == name)
-            .then_some(file)
+        (!file.is_directory() && file.links == 1 && file.name == name).then_some(file)
     }
 
     /// As `movable_file`. A file that is open must be stored before it loses its name.

@@ -111,19 +111,11 @@ async fn join(jobs: &Jobs, options: &Options, machine: Option<&str>) -> Result<i
     let sql = "SELECT sched.join($1, $2::text::jsonb)";
     let mut spec = serde_json::json!(options.offer);
     spec["limits"] = options.runners.limits().into();
-    let older_spec = spec.to_string();
     spec["machine"] = machine.into();
     spec["unix_user"] = Account::own()
         .map_or_else(String::new, |account| account.name)
         .into();
-    let spec = spec.to_string();
-    match jobs.call::<i32>(sql, &[&spec]).await {
-        // A service that has not been migrated yet refuses the last two keys.
-        Err(error) if error.sqlstate() == Some(sqlstate::INVALID_PARAMETER_VALUE) => {
-            jobs.call(sql, &[&older_spec]).await
-        }
-        joined => joined,
-    }
+    jobs.call(sql, &[&spec.to_string()]).await
 }
 
 async fn serve(

@@ -81,7 +81,7 @@ pub struct Launch {
     /// For rank 0, and for each member of a job from `sbatch`: the names of all members' workers.
     pub gang_workers: Option<String>,
     signals: Option<Vec<TaskSignal>>,
-    /// `sched.sync` wraps the specification of a sandboxed task, which hides it from older workers.
+    /// `sched.sync` wraps the specification of a sandboxed task, which hides it from workers without sandboxes.
     sandboxed: Option<Box<Launch>>,
 }
 

@@ -133,14 +133,10 @@ impl Mapping {
     async fn read(context: &Context, job_id: i64) -> dbos_client::Result<Self> {
         let jobs = &context.jobs;
         let params: Params<'_> = &[&jobs.pool(), &job_id];
-        let read = |sql| context.while_leased(move || jobs.client().read(jobs.pool(), sql, params));
-        let rows = match read("SELECT * FROM sched.task_terms($1, $2)").await {
-            // A service that has not been migrated yet has no rules.
-            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) => {
-                read("SELECT *, NULL::text FROM sched.task_owner($1, $2)").await?
-            }
-            rows => rows?,
-        };
+        let sql = "SELECT * FROM sched.task_terms($1, $2)";
+        let rows = context
+            .while_leased(|| jobs.client().read(jobs.pool(), sql, params))
+            .await?;
         let missing = || dbos_client::Error::request("sched.task_terms returned no row");
         let row: &Row = rows.first().ok_or_else(missing)?;
         Ok(Self {

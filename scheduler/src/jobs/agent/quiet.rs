@@ -22,7 +22,7 @@ pub struct Quiet<'a> {
 impl<'a> Quiet<'a> {
     /// `None` if the worker must go on with its syncs.
     pub async fn begin(jobs: &'a Jobs, worker_id: i32) -> Option<Self> {
-        if !is_supported(jobs.client()).await {
+        if !is_supported(jobs.client()) {
             return None;
         }
         let sql = "SELECT sched.rest($1, $2)";

@@ -4,13 +4,7 @@ use dbos_client::{ServerKind, first_field};
 use dbos_operation::{Failure, Result};
 
 use super::{Isolation, JobSpec};
-use crate::jobs::variables::{APPEND, INPUT, LATIN1, OPEN_MODE, SCRIPT};
 use crate::jobs::{Jobs, failure};
-
-/// The workers of release 0.1 report no Unix user. The column is missing until the scheduler has
-/// migrated.
-const OLD_WORKER: &str = "SELECT w.name FROM sched.worker w \
-    WHERE w.pool = $1 AND w.state = 'ready' AND to_jsonb(w)->>'unix_user' IS NULL LIMIT 1";
 
 impl JobSpec {
     /// Submits the job to the pool of `jobs`, and returns its id.
@@ -22,7 +16,7 @@ impl JobSpec {
         jobs.submit(&self.to_json()).await.map_err(failure)
     }
 
-    /// Chooses a shard if there is none, and checks that the pool's workers can run the job.
+    /// Chooses a shard if there is none, and checks that the job's branch exists.
     /// [`JobSpec::submit`] does this itself; the job of a schedule needs it too.
     pub async fn fit(&mut self, jobs: &Jobs) -> Result<()> {
         if self.shard.is_none() {
@@ -38,7 +32,7 @@ impl JobSpec {
             })?;
         }
         self.tell_of_rules(jobs).await;
-        check_workers(jobs, self).await
+        Ok(())
     }
 }
 
@@ -52,27 +46,4 @@ async fn home_partition(jobs: &Jobs, user: Option<&str>) -> Option<i32> {
         }
     }
     None
-}
-
-/// Refuses a job whose launch options a worker of release 0.1 would ignore. Such a worker would
-/// empty a log that the job appends to, give it no input, or misread its script.
-async fn check_workers(jobs: &Jobs, spec: &JobSpec) -> Result<()> {
-    let value = |name: &str| spec.task.env.get(name).map(String::as_str);
-    let what = if value(OPEN_MODE) == Some(APPEND) {
-        "append to an output file"
-    } else if value(INPUT).is_some() {
-        "read standard input from a file"
-    } else if value(SCRIPT) == Some(LATIN1) {
-        "run a script that is not UTF-8"
-    } else {
-        return Ok(());
-    };
-    let pool = jobs.pool();
-    let rows = jobs.client().read(pool, OLD_WORKER, &[&pool]).await;
-    let Some(row) = rows.map_err(failure)?.pop() else {
-        return Ok(());
-    };
-    let name: &str = row.get(0);
-    let message = format!("worker {name} is of an earlier release, and cannot {what}");
-    Err(Failure::new(message).hint("restart the pool's workers with this program"))
 }

@@ -51,7 +51,12 @@ pub async fn service_rows(client: &Client, sql: &str) -> Result<Rows> {
     last_rows(client, sql).await.map_err(|error| {
         let failure = db::failure(&error);
         match error.code() {
-            Some(&SqlState::UNDEFINED_TABLE) => failure.hint(NOT_INSTALLED),
+            Some(
+                &SqlState::UNDEFINED_TABLE
+                | &SqlState::UNDEFINED_COLUMN
+                | &SqlState::UNDEFINED_FUNCTION
+                | &SqlState::INVALID_SCHEMA_NAME,
+            ) => failure.hint(NOT_INSTALLED),
             _ => failure,
         }
     })

@@ -28,8 +28,6 @@ pub use access::Actor;
 pub use args::FsCommand;
 pub use fstab::translate as translate_fstab;
 
-/// Of the body of `dbfs_delete` at commit 46ffae7.
-const RELEASED_DELETE_MD5: &str = "2b4d4dd6ad447c55b88d34876dbebbab";
 /// Longer than a node's default `statement_timeout`.
 const LONG_STATEMENT: Duration = Duration::from_secs(60);
 
@@ -63,7 +61,7 @@ async fn run(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Res
             space::check(&client, json).await
         }
         command => {
-            let volume = volume(&client, &actor, access::needed_by(&command)).await?;
+            let volume = actor.open(&client, access::needed_by(&command)).await?;
             run_in_tree(command, &volume).await
         }
     }
@@ -159,28 +157,6 @@ async fn install(client: &Client, actor: &Actor) -> Result<()> {
         escape::line(&actor.user),
         if fresh { "created" } else { "already exists" }
     );
-    Ok(())
-}
-
-async fn volume(client: &Client, actor: &Actor, needed: Right) -> Result<Volume> {
-    upgrade(client).await?;
-    actor.open(client, needed).await
-}
-
-/// Migrates a file system that an earlier release has installed. Also restores the procedures if that
-/// release's `dbos fs install` has put its own back: they would delete the blocks of a hard link.
-async fn upgrade(client: &Client) -> Result<()> {
-    let probe = "SELECT count(*) FILTER (WHERE proname = 'dbfs_delete' AND md5(prosrc) = $1) > 0 \
-                 OR count(*) FILTER (WHERE proname = 'store_batch') = 0 \
-                 FROM pg_proc WHERE proname IN ('dbfs_delete', 'store_batch') \
-                 AND NOT EXISTS (SELECT revision FROM directory WHERE home = 0 LIMIT 0)";
-    let is_outdated = match client.read_all(probe, &[&RELEASED_DELETE_MD5]).await {
-        Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => true,
-        rows => first_field(&rows?)?,
-    };
-    if is_outdated {
-        waiting("migrating the file system", dbfs::install(client)).await?;
-    }
     Ok(())
 }
 

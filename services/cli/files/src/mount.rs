@@ -115,7 +115,9 @@ impl Tree {
         let servers = service::servers(&target.urls()?)?.for_mount(id);
         let client = service::connect_to(&servers, target, dbfs_mount::client_options()).await?;
         let actor = Actor::new(&client, user).await?;
-        let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
+        // A mount would report an unmigrated service only after it has accepted writes.
+        dbfs::SERVICE.require_tables(&client).await?;
+        let mut volume = actor.open(&client, dbfs::Right::Read).await?;
         if let Some(time) = &args.as_of {
             volume = crate::names::earlier(&volume, time).await?;
         }

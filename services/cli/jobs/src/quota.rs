@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 use cli_console::table;
+use dbos_client::ServerKind;
 use dbos_operation::{Failure, Result, db};
 use dbos_text::units;
 use serde_json::{Value, json};
@@ -9,10 +10,9 @@ use tokio_postgres::Client;
 
 use crate::PoolArgs;
 
-/// Whether the server has the kernel's quotas, those of jobs, and owners of jobs.
-// The setting came with the same release as `dbos.quotas`, which `to_regclass` does not always find.
-const PARTS: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.branch'), \
-    to_regclass('sched.quota') IS NOT NULL, to_regclass('sched.caller') IS NOT NULL";
+/// Whether the server has quotas of jobs, and owners of jobs.
+const PARTS: &str =
+    "SELECT to_regclass('sched.quota') IS NOT NULL, to_regclass('sched.caller') IS NOT NULL";
 const OF_KERNEL: &str = "SELECT role_name, quota, NULL::int4, limit_value, used FROM dbos.quotas";
 const OF_JOBS: &str = "SELECT role_name, quota, pool, limit_value, used FROM sched.quotas";
 
@@ -89,9 +89,9 @@ pub async fn run(args: QuotaArgs) -> Result<()> {
     let mut client = db::connect_to(&args.pool.target).await?;
     let parts = client.query_one(PARTS, &[]).await?;
     let server = Server {
-        is_kernel: parts.get(0),
-        has_jobs: parts.get(1),
-        has_owners: parts.get(2),
+        is_kernel: db::server_kind(&client).await? == ServerKind::KernelDb,
+        has_jobs: parts.get(0),
+        has_owners: parts.get(1),
     };
     let role = match args.command {
         None => None,

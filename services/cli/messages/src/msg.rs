@@ -130,23 +130,9 @@ pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
         }
         MsgCommand::Unread { json } => {
             let connection = db::connect_to(target).await?;
-            // The column is missing until the service has been migrated.
-            let packs = connection.simple_query("SELECT more FROM message LIMIT 0");
-            let packed = match packs.await {
-                Err(error)
-                    if error
-                        .code()
-                        .is_some_and(|c| c.code() == sqlstate::UNDEFINED_COLUMN) =>
-                {
-                    "0"
-                }
-                _ => "coalesce(sum(cardinality(more)), 0)",
-            };
-            let sql = format!(
-                "SELECT receiver_id, count(*) + {packed} AS unread, min(sent_at) AS oldest \
-                 FROM message GROUP BY receiver_id ORDER BY receiver_id"
-            );
-            service_rows(&connection, &sql).await?.print(json)
+            let sql = "SELECT receiver_id, count(*) + coalesce(sum(cardinality(more)), 0) AS unread, \
+                       min(sent_at) AS oldest FROM message GROUP BY receiver_id ORDER BY receiver_id";
+            service_rows(&connection, sql).await?.print(json)
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::cluster::Place;
-use crate::connection::{Connection, Prepared};
+use crate::connection::Connection;
 use crate::lane::{Lane, Shared};
 use crate::retry::Failure;
 use crate::wire::{Lean, Pushed};
@@ -22,8 +22,6 @@ pub(super) struct Feed {
     /// For ordinary calls on the same connection.
     pub lane: Lane<Lean>,
     pub connection: Arc<Connection<Lean>>,
-    /// For a node that does not push.
-    await_all: Arc<Prepared<Lean>>,
 }
 
 /// One standing call's share of a feed. Dropping it ends the call at the server.
@@ -35,20 +33,18 @@ pub(super) struct Route {
     pub results: UnboundedReceiver<Pushed>,
     /// False once the server has forgotten the name.
     pub is_watched: bool,
-    /// False if the results are rows of `AWAIT ALL`.
-    pub is_pushed: bool,
 }
 
 impl Feeds {
-    /// A route over a feed to the leader of `place`. `None` if that node has no standing calls.
+    /// A route over a feed to the leader of `place`.
     pub async fn route(
         &self,
         shared: &Arc<Shared>,
         place: Place,
         is_alone: bool,
-    ) -> Result<Option<Route>, Failure> {
+    ) -> Result<Route, Failure> {
         if is_alone {
-            return Ok(Feed::open(shared, place).await?.map(Feed::route));
+            return Ok(Feed::open(shared, place).await?.route());
         }
         let mut feeds = self.0.lock().await;
         feeds.retain(|feed| feed.strong_count() > 0);
@@ -56,29 +52,19 @@ impl Feeds {
             feed.serves(shared, place) && feed.connection.wire.routes() < CALLS_MAX
         };
         if let Some(feed) = feeds.iter().filter_map(Weak::upgrade).find(suits) {
-            return Ok(Some(feed.route()));
+            return Ok(feed.route());
         }
         let feed = Feed::open(shared, place).await?;
-        feeds.extend(feed.as_ref().map(Arc::downgrade));
-        Ok(feed.map(Feed::route))
+        feeds.push(Arc::downgrade(&feed));
+        Ok(feed.route())
     }
 }
 
 impl Feed {
-    async fn open(shared: &Arc<Shared>, place: Place) -> Result<Option<Arc<Self>>, Failure> {
+    async fn open(shared: &Arc<Shared>, place: Place) -> Result<Arc<Self>, Failure> {
         let lane = Lane::with_session(Arc::clone(shared), place);
         let connection = lane.open().await?;
-        let await_all = match connection.prepare("AWAIT ALL").await {
-            Err(Failure::Answered(error)) if error.sqlstate() == Some(sqlstate::SYNTAX_ERROR) => {
-                return Ok(None);
-            }
-            prepared => prepared?,
-        };
-        Ok(Some(Arc::new(Self {
-            lane,
-            connection,
-            await_all,
-        })))
+        Ok(Arc::new(Self { lane, connection }))
     }
 
     fn route(self: Arc<Self>) -> Route {
@@ -89,7 +75,6 @@ impl Feed {
             name: format!("c{number}"),
             results,
             is_watched: true,
-            is_pushed: true,
         }
     }
 
@@ -109,11 +94,7 @@ impl Route {
     /// The client has the results before `request`, and its credits count from there.
     pub fn return_credits(&self, request: u64) {
         let wire = &self.feed.connection.wire;
-        if self.is_pushed {
-            wire.return_credits(&self.name, request);
-        } else {
-            wire.await_all(&self.feed.await_all.statement, Some((&self.name, request)));
-        }
+        wire.return_credits(&self.name, request);
     }
 }
 

@@ -16,7 +16,6 @@ use std::time::Duration;
 use futures::future::{join, maybe_done, poll_immediate};
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::time::{Instant, Sleep, sleep, timeout};
-use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
 use super::feed::{Feed, Route};
@@ -149,8 +148,8 @@ impl Client {
     /// `DELETE ... RETURNING`. The leader runs it whenever it can return rows, while it has credits.
     ///
     /// On a cluster each result arrives exactly once, also across a failover. Dropping the call loses
-    /// the results that were produced ahead; [`StandingCall::finish`] returns them. PostgreSQL and
-    /// older nodes get repeated calls, with the guarantees of [`Client::call`].
+    /// the results that were produced ahead; [`StandingCall::finish`] returns them. PostgreSQL
+    /// gets repeated calls, with the guarantees of [`Client::call`].
     pub fn stand<'a>(
         &self,
         key: impl Into<PartitionKey<'a>>,
@@ -223,19 +222,6 @@ impl StandingCall {
         self.next_until(Instant::now().checked_add(wait)).await
     }
 
-    /// Runs [`Client::call`] of `call` beside [`StandingCall::next_within`], on another connection.
-    /// [`StandingCall::exchange`] is faster.
-    pub async fn call_and_next(
-        &mut self,
-        call: Call<'_>,
-        wait: Duration,
-    ) -> (Result<Vec<Row>>, Result<Option<Rows>>) {
-        let client = self.client.clone();
-        let called = client.call(call.key, call.sql, call.params);
-        let (called, kept) = join(called, self.keep_next(Instant::now().checked_add(wait))).await;
-        (called, kept.map(|()| self.kept.take()))
-    }
-
     /// Runs [`Client::call_rows`] of `call` beside [`StandingCall::next_within`]. If this standing call
     /// is alone on its connection, and one node leads both partitions, that takes one write and one read.
     pub async fn exchange(
@@ -245,7 +231,6 @@ impl StandingCall {
     ) -> (Result<Rows>, Result<Option<Rows>>) {
         let is_near = |registered: &&Registered| {
             self.statement.options.is_alone
-                && registered.route.is_pushed
                 && registered.route.feed.serves(
                     &self.client.inner.shared,
                     place_of(&self.client, call.key.slot()),
@@ -352,15 +337,11 @@ impl StandingCall {
         }
     }
 
-    /// True if the node has no standing calls, or none for this statement.
+    /// True if the statement cannot be a standing call, and may be repeated instead.
     fn must_repeat(&self, error: &Error) -> bool {
-        let may_repeat = self.statement.options.may_repeat;
         !self.finishes
-            && match error.sqlstate() {
-                Some(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE) => true,
-                Some(sqlstate::FEATURE_NOT_SUPPORTED) => may_repeat,
-                _ => false,
-            }
+            && self.statement.options.may_repeat
+            && error.sqlstate() == Some(sqlstate::FEATURE_NOT_SUPPORTED)
     }
 
     fn repeat(&mut self) {
@@ -560,43 +541,25 @@ async fn register(
 ) -> Result<Registered, Failure> {
     let (shared, options) = (&client.inner.shared, statement.options);
     let feeds = &client.inner.feeds;
-    let Some(mut route) = (feeds.route(shared, place_of(client, slot), options.is_alone)).await?
-    else {
-        let error = Error::request("this node has no standing calls");
-        let error = error.sqlstate_is(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE);
-        return Err(Failure::Answered(error));
-    };
+    let route = feeds
+        .route(shared, place_of(client, slot), options.is_alone)
+        .await?;
     let is_unstored = options.at_most_once && statement.writes && !finishes;
-    let watch = |newer_options: &str| {
-        format!(
-            "WATCH {} (SESSION '{:032x}', REQUEST {}, CREDITS {}{}{newer_options}) AS {}",
-            route.name,
-            position.id,
-            position.next,
-            options.credits,
-            if finishes { ", FINISH" } else { "" },
-            statement.sql
-        )
-    };
-    let pushed = watch(if is_unstored {
-        ", PUSH, AT MOST ONCE"
-    } else {
-        ", PUSH"
-    });
-    let awaited = watch("");
+    let watch = format!(
+        "WATCH {} (SESSION '{:032x}', REQUEST {}, CREDITS {}{}, PUSH{}) AS {}",
+        route.name,
+        position.id,
+        position.next,
+        options.credits,
+        if finishes { ", FINISH" } else { "" },
+        if is_unstored { ", AT MOST ONCE" } else { "" },
+        statement.sql
+    );
     let connection = Arc::clone(&route.feed.connection);
     let watching = async {
         let prepared = connection.prepare(&statement.sql).await?;
         let params = statement.params();
-        match connection.query_once(&pushed, &prepared, &params).await {
-            // A node of protocol 14 knows neither option.
-            Err(Failure::Answered(error)) if error.sqlstate() == Some(sqlstate::SYNTAX_ERROR) => {
-                connection.query_once(&awaited, &prepared, &params).await?;
-                route.is_pushed = false;
-                route.return_credits(position.next);
-            }
-            watched => watched?,
-        }
+        connection.query_once(&watch, &prepared, &params).await?;
         Ok(Arc::clone(&prepared.statement.columns))
     };
     let patience = shared.attempt_timeout.unwrap_or(shared.deadline);
@@ -607,7 +570,7 @@ async fn register(
     })?;
     let timer = Box::pin(sleep(FOLLOW_INTERVAL));
     Ok(Registered {
-        is_unstored: is_unstored && route.is_pushed,
+        is_unstored,
         is_ending: false,
         route,
         types,

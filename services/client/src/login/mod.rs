@@ -228,19 +228,7 @@ impl Login {
     }
 
     pub(crate) async fn connect_attributed<D: Dial>(&self) -> Result<D> {
-        match self.connect_as(&self.attributed()).await {
-            // A node without provenance refuses the attribution's settings.
-            Err(error)
-                if !self.attribution.is_empty()
-                    && error.sqlstate() == Some(sqlstate::UNDEFINED_OBJECT) =>
-            {
-                self.connect_as(&self.config).await
-            }
-            connected => connected,
-        }
-    }
-
-    async fn connect_as<D: Dial>(&self, config: &Config) -> Result<D> {
+        let config = &self.attributed();
         let hosts = self.config.get_hosts();
         let is_unix = !hosts.is_empty() && hosts.iter().all(|host| matches!(host, Host::Unix(_)));
         let (first, second) = match self.tls.mode {

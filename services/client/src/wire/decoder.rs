@@ -68,8 +68,8 @@ fn malformed() -> io::Error {
 }
 
 impl Decoder {
-    /// None if more input is needed. With `is_await_all`, each row is a pushed result.
-    pub fn next(&mut self, input: &mut BytesMut, is_await_all: bool) -> io::Result<Option<Event>> {
+    /// None if more input is needed.
+    pub fn next(&mut self, input: &mut BytesMut) -> io::Result<Option<Event>> {
         loop {
             let Some((&[kind, a, b, c, d], rest)) = input[self.at..].split_first_chunk() else {
                 return Ok(None);
@@ -85,8 +85,7 @@ impl Decoder {
             let end = self.at + HEADER_BYTES + length;
             let mut is_last = false;
             match kind {
-                PUSH_MESSAGE => return self.take_pushed(input, end, false),
-                b'D' if is_await_all => return self.take_pushed(input, end, true),
+                PUSH_MESSAGE => return self.take_pushed(input, end),
                 b'D' => self.add_row(body, end).ok_or_else(malformed)?,
                 b'Z' => is_last = true,
                 b'E' => {
@@ -135,14 +134,9 @@ impl Decoder {
     }
 
     /// Takes the message that ends at `end`.
-    fn take_pushed(
-        &mut self,
-        input: &mut BytesMut,
-        end: usize,
-        is_row: bool,
-    ) -> io::Result<Option<Event>> {
+    fn take_pushed(&mut self, input: &mut BytesMut, end: usize) -> io::Result<Option<Event>> {
         let body = &input[self.at + HEADER_BYTES..end];
-        let (mut pushed, length) = pushed_head(body, is_row).ok_or_else(malformed)?;
+        let (mut pushed, length) = pushed_head(body).ok_or_else(malformed)?;
         let start = end - length.unwrap_or(0);
         let result = if self.at == 0 {
             take(input, start, end)
@@ -188,14 +182,10 @@ fn take_text<'r>(rest: &mut &'r [u8]) -> Option<&'r [u8]> {
 }
 
 /// A pushed result without its bytes, and the number of those. They end `body`.
-fn pushed_head(mut body: &[u8], is_row: bool) -> Option<(Pushed, Option<usize>)> {
+fn pushed_head(mut body: &[u8]) -> Option<(Pushed, Option<usize>)> {
     let rest = &mut body;
-    let (name, request) = if is_row {
-        fixed(rest).filter(|count| *count == [0, 3])?;
-        (take_value(rest)??, take_value(rest)??.try_into().ok()?)
-    } else {
-        (take_text(rest)?, fixed(rest)?)
-    };
+    let name = take_text(rest)?;
+    let request = fixed(rest)?;
     let add_digit = |number: u64, digit: &u8| {
         let digit = char::from(*digit).to_digit(10)?;
         number.checked_mul(10)?.checked_add(digit.into())
@@ -274,13 +264,13 @@ mod tests {
     }
 
     /// Each event as a line of text, with the input arriving in pieces of `piece` bytes.
-    fn events(bytes: &[u8], piece: usize, is_await_all: bool) -> io::Result<Vec<String>> {
+    fn events(bytes: &[u8], piece: usize) -> io::Result<Vec<String>> {
         let mut decoder = Decoder::default();
         let mut input = BytesMut::new();
         let mut lines = Vec::new();
         for piece in bytes.chunks(piece) {
             input.extend_from_slice(piece);
-            while let Some(event) = decoder.next(&mut input, is_await_all)? {
+            while let Some(event) = decoder.next(&mut input)? {
                 lines.push(line_of(event));
             }
             assert!(input.capacity() <= 2 * (bytes.len() + RESERVED_BYTES_MAX));
@@ -321,7 +311,7 @@ mod tests {
                 format!("[Some({text:?}), None, Some(b\"\"), None] None"),
             ];
             for piece in [1, 7, usize::MAX] {
-                assert_eq!(events(&parts.concat(), piece, false).unwrap(), expected);
+                assert_eq!(events(&parts.concat(), piece).unwrap(), expected);
             }
         }
     }
@@ -330,13 +320,12 @@ mod tests {
     fn a_fatal_error_needs_no_ready_for_query() {
         let fatal = message(b'E', b"VFATAL\0C57P01\0Mstopping\0Hwait\0\0");
         let expected = "[] Some(\"outcome unknown: stopping (57P01); hint: wait\")";
-        assert_eq!(events(&fatal, 3, false).unwrap(), [expected]);
+        assert_eq!(events(&fatal, 3).unwrap(), [expected]);
     }
 
     #[test]
     fn seeded_damage_never_panics() {
         let column = [&b"id\0"[..], &[0; 9], &[20], &[0; 8]].concat();
-        let streamed = [&[0, 3][..], &value(b"c1"), &value(&[0; 8]), &value(b"rows")].concat();
         let samples = [
             [pushed(b"rows"), row(b"value"), ready()].concat(),
             [
@@ -346,12 +335,9 @@ mod tests {
             ]
             .concat(),
             [message(b'E', b"VERROR\0C42601\0Mbad\0P3\0\0"), ready()].concat(),
-            [message(b'D', &streamed), ready()].concat(),
         ];
         testkit::fuzz::run(&samples, |bytes| {
-            let is_accepted =
-                |is_await_all| events(bytes, 11, is_await_all).is_ok_and(|e| !e.is_empty());
-            is_accepted(false) | is_accepted(true)
+            events(bytes, 11).is_ok_and(|events| !events.is_empty())
         });
     }
 }

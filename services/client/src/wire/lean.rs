@@ -3,9 +3,6 @@
 //! A request is encoded straight into the buffer. The socket writes all that has gathered there at once,
 //! and gives each response to the oldest waiter. It gives each pushed result to the route of its
 //! standing call. The server sends no result without a credit, which bounds a route's channel.
-//!
-//! A node of protocol 14 pushes nothing. For it, the connection always has an `AWAIT ALL` open, whose
-//! rows are the results. The node completes that when any other request arrives.
 
 mod shared_array;
 mod socket;
@@ -74,8 +71,6 @@ struct State {
     last_route: u64,
     /// The server is to hold the response to the next query.
     holds_next: bool,
-    /// The messages of an `AWAIT ALL`, if one must always be open.
-    await_all: Option<BytesMut>,
     /// The socket has nothing to write, so a new request needs a wake-up.
     is_idle: bool,
     is_dropped: bool,
@@ -85,7 +80,6 @@ struct State {
 
 enum Waiter {
     Caller(oneshot::Sender<Response>),
-    AwaitAll,
     None,
 }
 
@@ -411,27 +405,6 @@ impl Lean {
             self.control(b"r");
         }
     }
-
-    /// Opens an `AWAIT ALL`, and from now on another whenever none is open. `credits` names a call
-    /// and the first request id that its client lacks.
-    pub fn await_all(&self, statement: &LeanStatement, credits: Option<(&str, u64)>) {
-        let encode = |credits: Option<(&str, u64)>, out: &mut BytesMut| {
-            let names = credits.map(|(name, _)| vec![name]);
-            let ids = credits.map(|(_, id)| vec![id.cast_signed()]);
-            put_call(
-                out,
-                &statement.name,
-                &statement.params,
-                &[&names, &ids, &false],
-            )
-        };
-        let mut plain = BytesMut::new();
-        if encode(None, &mut plain).is_ok() {
-            lock(&self.shared.state).await_all = Some(plain);
-        }
-        self.shared
-            .tell(Some(Waiter::AwaitAll), |out| encode(credits, out));
-    }
 }
 
 impl Drop for Lean {
@@ -559,15 +532,9 @@ impl State {
     fn answer(&mut self, response: Response) -> io::Result<()> {
         match (self.waiters.pop_front(), &response.error) {
             (Some(Waiter::Caller(caller)), _) => drop(caller.send(response)),
-            (Some(Waiter::AwaitAll) | None, Some(error)) => {
-                return Err(io::Error::other(error.to_string()));
-            }
+            (None, Some(error)) => return Err(io::Error::other(error.to_string())),
             (None, None) => return Err(io::Error::other("the server sent a response too many")),
             (Some(_), _) => {}
-        }
-        if let Some(messages) = self.await_all.as_ref().filter(|_| self.waiters.is_empty()) {
-            self.out.extend_from_slice(messages);
-            self.waiters.push_back(Waiter::AwaitAll);
         }
         Ok(())
     }

@@ -338,15 +338,8 @@ impl Admin {
 
     /// Makes the scheduler pass on its expired jobs. It may have been installed after the archive.
     pub async fn capture_jobs(&self) -> Result<()> {
-        match self.jobs_state().await?.as_str() {
-            "off" => self.sql().batch_execute(sql!("archive/jobs_on")).await?,
-            "scheduler_too_old" => {
-                static WARNED: std::sync::Once = std::sync::Once::new();
-                WARNED.call_once(|| {
-                    tracing::warn!("expired jobs may be missed until you run `dbos install`")
-                });
-            }
-            _ => {}
+        if self.jobs_state().await? == "off" {
+            self.sql().batch_execute(sql!("archive/jobs_on")).await?;
         }
         Ok(())
     }

@@ -211,10 +211,7 @@ async fn take(
 }
 
 async fn omitted(session: &mut Session<'_>) -> Result<Omitted, Stop> {
-    let rows = match session.query(OMITTED).await {
-        Err(Stop::Unsupported(_)) => Vec::new(),
-        rows => rows?,
-    };
+    let rows = session.query(OMITTED).await?;
     let count = |column: usize| rows.first().map_or(0, |row| row.get(column));
     Ok(Omitted {
         snapshots: count(0),

@@ -25,8 +25,7 @@ const REGISTRATION_EVENT: &[u8] = b"backup_directory";
 
 /// What a cluster knows of its own backups.
 pub struct Claimant {
-    /// `None` until all nodes run a release whose stores have owners.
-    name: Option<String>,
+    name: String,
     /// The id of the backup that was restored into the cluster.
     restored: Option<String>,
     registrations: Vec<Registration>,
@@ -44,18 +43,15 @@ impl Claimant {
     }
 
     pub(crate) async fn of_session(session: &mut Session<'_>) -> Result<Self> {
-        let identity = match session.run(Step::Identify, &[]).await {
-            Err(Stop::Unsupported(_)) => None,
-            row => Some(row?),
-        };
+        let identity = session.run(Step::Identify, &[]).await?;
         let rows = session.query(REGISTRATIONS).await?;
         let registrations = rows.iter().map(|row| Registration {
             stamp: row.get(0),
             at_us: row.get(1),
         });
         Ok(Self {
-            name: identity.as_ref().and_then(|row| row.get("cluster")),
-            restored: identity.as_ref().and_then(|row| row.get("restored")),
+            name: identity.try_get("cluster")?,
+            restored: identity.get("restored"),
             registrations: registrations.collect(),
         })
     }
@@ -98,13 +94,13 @@ impl Claimant {
         if store.numbers()?.is_empty() {
             return Ok(true);
         }
-        Ok(match (store.owner()?, &self.name) {
+        Ok(match store.owner()? {
             // Nodes that are configured by hand can give a new cluster the name of a lost one.
-            (Some(owner), Some(name)) if owner.cluster == *name => {
+            Some(owner) if owner.cluster == self.name => {
                 self.witness(store)?.is_none_or(|(_, is_known)| is_known)
             }
-            (Some(_), _) => false,
-            (None, _) => newest_intact(store)?.is_some_and(|backup| self.has_taken(&backup)),
+            Some(_) => false,
+            None => newest_intact(store)?.is_some_and(|backup| self.has_taken(&backup)),
         })
     }
 
@@ -125,10 +121,10 @@ impl Claimant {
         if owner.is_none() {
             self.check(store)?;
         }
-        store.claimed_by.clone_from(&self.name);
-        if let (None, Some(name)) = (owner, &self.name) {
+        store.claimed_by = Some(self.name.clone());
+        if owner.is_none() {
             store.set_owner(&Owner {
-                cluster: name.clone(),
+                cluster: self.name.clone(),
                 is_mixed: is_mixed(store)?,
             })?;
         }
@@ -210,10 +206,7 @@ pub fn take_over<'a>(
         store.select(None)?;
         let mut session = Session::open(target).await?;
         let claimant = Claimant::of_session(&mut session).await?;
-        let cluster = claimant.name.clone().ok_or_else(|| {
-            Failure::new("a takeover needs all nodes to run this release")
-                .hint("finish the upgrade first")
-        })?;
+        let cluster = claimant.name.clone();
         // The cluster must know a backup of its store, and retention never removes the newest.
         if let Some(newest) = newest_intact(&store)? {
             session.register(newest.stamp, &store).await?;

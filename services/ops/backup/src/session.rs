@@ -19,8 +19,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub enum Stop {
     /// The rows of the snapshot are gone. A new snapshot may succeed.
     SnapshotLost(String),
-    /// The server is PostgreSQL, or a node of an earlier release.
-    Unsupported(Failure),
     Failed(Failure),
 }
 
@@ -39,7 +37,7 @@ impl From<kernel_api::Error> for Stop {
 impl From<Stop> for Failure {
     fn from(stop: Stop) -> Self {
         match stop {
-            Stop::Failed(failure) | Stop::Unsupported(failure) => failure,
+            Stop::Failed(failure) => failure,
             Stop::SnapshotLost(cause) => Self::with_code(TRY_AGAIN, cause).hint(
                 "no backup was added; try again with a higher --pace, or at a time without schema \
                  changes and node failures",
@@ -120,14 +118,16 @@ fn transient(step: Step, error: &tokio_postgres::Error) -> Result<Failure, Stop>
         SNAPSHOT_LOST => Err(Stop::SnapshotLost(error.message().to_string())),
         sqlstate::SYNTAX_ERROR if step == Step::ListTables || step == Step::VerifyTable => {
             let failure = Failure::new("the server does not support `dbos cluster check`");
-            Err(failure.hint("upgrade its nodes").into())
+            Err(failure
+                .hint("finish the upgrade, then run `dbos up`")
+                .into())
         }
         sqlstate::SYNTAX_ERROR | sqlstate::FEATURE_NOT_SUPPORTED | sqlstate::UNDEFINED_TABLE
             if step != Step::VerifyTable =>
         {
             let failure = Failure::new("the server does not support `dbos backup`");
-            let hint = "upgrade its nodes; for PostgreSQL, use pg_dump";
-            Err(Stop::Unsupported(failure.hint(hint)))
+            let hint = "finish the upgrade, then run `dbos up`; for PostgreSQL, use pg_dump";
+            Err(failure.hint(hint).into())
         }
         sqlstate::QUERY_CANCELED | sqlstate::ADMIN_SHUTDOWN | sqlstate::PROTOCOL_VIOLATION => {
             Ok(failure)

@@ -263,6 +263,7 @@ async fn sweep(client: &Client) -> std::convert::Infallible {
         let branches = branches::sweep(client).await;
         match branches.and(dbfs::posix::end_idle_claims(client).await) {
             Ok(()) => writes.wait().await,
+            Err(error) if scheduler::jobs::is_not_installed(&error) => writes.wait().await,
             Err(error) => tracing::debug!(%error, "cannot clean up after branches and writers"),
         }
     }

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use dbos_operation::{Progress, Result, TRY_AGAIN, UNKNOWN};
 use serde_json::Value;
 use tokio_postgres::Row;
-use tokio_postgres::error::SqlState;
 
 use super::report::{Report, Unsearched};
 use super::{RECONNECT_PAUSE, Session};
@@ -22,11 +21,6 @@ pub(super) async fn erase(
     progress: &Progress,
     report: &mut Report,
 ) -> Result<()> {
-    // A cluster with a node of an earlier release has no snapshots.
-    let prepared = session.sql.connection().await?.prepare(ERASE).await;
-    if prepared.is_err_and(|error| error.code() == Some(&SqlState::SYNTAX_ERROR)) {
-        return Ok(());
-    }
     let is_wanted = |erasure: &String| {
         let parsed = serde_json::from_str::<Value>(erasure);
         parsed.map_or(true, |own| subjects.iter().any(|id| own["subject"] == **id))
@@ -43,8 +37,7 @@ pub(super) async fn erase(
                 let Some(stamp) = row.get(0) else {
                     return Ok(());
                 };
-                // A node of release 0.2 lists no tables.
-                let tables = row.try_get(1).unwrap_or("[]");
+                let tables = row.try_get(1)?;
                 report
                     .unsearched
                     .extend(unsearched(session, stamp, tables).await?);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dbos_client::Params;
+use dbos_client::{Params, ServerKind};
 use dbos_operation::session::{self, AnyServer, Fault};
 use dbos_operation::{Failure, Result, Servers, TRY_AGAIN, UNKNOWN, db, notify, service};
 use tokio_postgres::types::FromSqlOwned;
@@ -18,7 +18,6 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const QUIET_WAIT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const HAS_RELATION: &str = "SELECT to_regclass($1::text) IS NOT NULL";
-const IS_CLUSTER: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.purpose')";
 const ERASURES: &str = include_str!("../../sql/governance/erasures.sql");
 const FORMER_OIDS: &str = include_str!("../../sql/governance/former_oids.sql");
 const IS_TRUSTED: &str = include_str!("../../sql/governance/is_trusted.sql");
@@ -59,12 +58,13 @@ impl<'a> Session<'a> {
 
     pub async fn open(target: &'a dyn Servers) -> Result<Self> {
         let mut session = Self::of_cluster(target).await?;
-        match session.value::<bool>(IS_CLUSTER, &[]).await? {
-            true => Ok(session),
-            false => Err(Failure::new(
+        let connection = session.sql.connection().await?;
+        if dbos_operation::db::server_kind(&connection).await? == ServerKind::PostgreSql {
+            return Err(Failure::new(
                 "governance needs a DBOS cluster, but this server is PostgreSQL",
-            )),
+            ));
         }
+        Ok(session)
     }
 
     async fn repeat<T>(

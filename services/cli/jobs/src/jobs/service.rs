@@ -18,10 +18,8 @@ use super::logs::{Printer, Reader};
 use super::{connect, failure};
 
 const POLL: Duration = Duration::from_millis(200);
-/// A scheduler that has not migrated yet lacks the columns of the rules.
-const SERVICES: &str = "SELECT s.*, r.* FROM sched.services($1) s \
-    JOIN sched.service x ON x.pool = $1 AND x.name = s.name CROSS JOIN LATERAL jsonb_to_record(to_jsonb(x)) \
-    AS r (scale_by text, scale_error text, placement_error text, reverted_from int4)";
+const SERVICES: &str = "SELECT s.*, x.scale_by, x.scale_error, x.placement_error, x.reverted_from \
+    FROM sched.services($1) s JOIN sched.service x ON x.pool = $1 AND x.name = s.name";
 const REPLICAS: &str = "SELECT * FROM sched.service_replicas($1, $2)";
 const VERSIONS: &str = "SELECT * FROM sched.service_versions($1, $2)";
 const REPLACE_IN_PLACE: &str = "an update starts a new replica before it stops an old one; \

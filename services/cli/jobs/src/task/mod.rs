@@ -18,14 +18,10 @@ use args::{Placement, TaskCommand};
 
 const COUNT: &str = "SELECT count(*) FROM task";
 
-/// An SQL expression for a row of `worker`. Its column lies ahead while the worker is quiet.
-async fn last_seen(connection: &tokio_postgres::Client) -> &'static str {
-    match query::rows(connection, "SELECT sched_last_seen(0, 0)").await {
-        Ok(_) => "sched_last_seen(p_key, worker_id)",
-        // The service has not been migrated yet.
-        Err(_) => "last_seen",
-    }
-}
+/// The workers that have checked in once and have since gone silent. The column `last_seen` lies
+/// ahead while a worker is quiet.
+const SILENT: &str = "SELECT p_key, worker_id FROM worker JOIN sched.task_worker USING (p_key, worker_id) \
+    WHERE sched_last_seen(p_key, worker_id) < now() - interval '5 seconds'";
 
 fn list_query(is_lost: &str) -> String {
     format!(
@@ -36,26 +32,21 @@ fn list_query(is_lost: &str) -> String {
     )
 }
 
-fn workers_query(is_lost: &str, last_seen: &str) -> String {
+fn workers_query(is_lost: &str) -> String {
     format!(
         "SELECT p_key, worker_id, CASE WHEN {is_lost} THEN 'lost' WHEN slots = 0 THEN 'draining' \
          ELSE 'ready' END AS state, CASE WHEN {is_lost} THEN 0 ELSE capacity END AS free, slots, \
-         data_shard, url, {last_seen} AS last_seen FROM worker ORDER BY p_key, worker_id"
+         data_shard, url, sched_last_seen(p_key, worker_id) AS last_seen \
+         FROM worker ORDER BY p_key, worker_id"
     )
 }
 
-/// An SQL condition on `p_key` and `worker_id`. A service that is not migrated knows no lost worker.
-async fn is_lost(connection: &tokio_postgres::Client) -> String {
-    // The workers that have checked in once and have since gone silent.
-    let silent = format!(
-        "SELECT p_key, worker_id FROM worker JOIN sched.task_worker USING (p_key, worker_id) \
-         WHERE {} < now() - interval '5 seconds'",
-        last_seen(connection).await
-    );
-    match query::rows(connection, &silent).await {
-        Ok(lost) if !lost.rows.is_empty() => format!("(p_key, worker_id) IN ({silent})"),
-        _ => "false".into(),
+/// An SQL condition on `p_key` and `worker_id`.
+async fn is_lost(connection: &tokio_postgres::Client) -> Result<String> {
+    if service_rows(connection, SILENT).await?.rows.is_empty() {
+        return Ok("false".into());
     }
+    Ok(format!("(p_key, worker_id) IN ({SILENT})"))
 }
 
 pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
@@ -93,7 +84,7 @@ pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
         TaskCommand::List { limit, json } => list(target, limit, json).await,
         TaskCommand::Workers { json } => {
             let connection = db::connect_to(target).await?;
-            let sql = workers_query(&is_lost(&connection).await, last_seen(&connection).await);
+            let sql = workers_query(&is_lost(&connection).await?);
             service_rows(&connection, &sql).await?.print(json)
         }
         TaskCommand::Wait {
@@ -179,7 +170,7 @@ async fn warn_without_worker(scheduler: &Scheduler, key: i32) {
 /// The first `limit` tasks, all if it is 0; standard error tells how many more there are.
 async fn list(target: &TargetArgs, limit: u32, json: bool) -> Result<()> {
     let connection = db::connect_to(target).await?;
-    let sql = list_query(&is_lost(&connection).await);
+    let sql = list_query(&is_lost(&connection).await?);
     if limit == 0 {
         return service_rows(&connection, &sql).await?.print(json);
     }

@@ -141,10 +141,7 @@ impl Atomic {
             return Ok(Outcome::Ended(finished));
         }
         let params: Params<'_> = &[&branch.name, &self.is_serializable];
-        if let Err(refusal) = branch.trunk.run(GUARD, params).await
-            // A node that is not upgraded yet lacks the function.
-            && (self.is_serializable || refusal.sqlstate != sqlstate::UNDEFINED_FUNCTION)
-        {
+        if let Err(refusal) = branch.trunk.run(GUARD, params).await {
             return Ok(Outcome::NotMerged(refusal));
         }
         is_committing.set(true);

@@ -7,18 +7,10 @@ use dbos_client::first_field;
 use dbos_operation::Result;
 use ipc::mq::{Broker, Queue};
 
+/// The rows of `mq.subscriptions`, with the column `missed`.
+pub const SUBSCRIPTIONS: &str = include_str!("sql/subscriptions.sql");
 const COUNT: &str = include_str!("sql/missed.sql");
 const INTERVAL: Duration = Duration::from_secs(10);
-
-/// A query for the rows of `mq.subscriptions`, with the column `missed` if the service counts it.
-pub async fn subscriptions(broker: &Broker) -> &'static str {
-    match count(broker, "sub", "sub:").await {
-        Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => {
-            "SELECT * FROM mq.subscriptions"
-        }
-        _ => include_str!("sql/subscriptions.sql"),
-    }
-}
 
 async fn count(broker: &Broker, home: &str, shard: &str) -> dbos_client::Result<i64> {
     first_field(&broker.client().read(home, COUNT, &[&home, &shard]).await?)

@@ -117,16 +117,11 @@ impl<'a> Page<'a> {
              FROM {rows} ORDER BY id LIMIT {PEEK_PAGE}"
         );
         let params: Params<'_> = &[&self.home, &self.shard, &self.after];
-        let found = match queue.broker().client().read(self.home, &sql, params).await {
-            // The service has not been migrated, so it has no packed messages.
-            Err(error)
-                if self.source == Source::Packed
-                    && error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) =>
-            {
-                Vec::new()
-            }
-            found => found?,
-        };
+        let found = queue
+            .broker()
+            .client()
+            .read(self.home, &sql, params)
+            .await?;
         self.is_last = found.len() < PEEK_PAGE as usize;
         for row in found.iter().rev() {
             let (id, sent_at, payload) = (field(row, 0)?, field(row, 1)?, field(row, 2)?);

@@ -112,7 +112,7 @@ async fn create(broker: &Broker, args: &CreateArgs, as_json: bool) -> Result<()>
 async fn show(queue: &Queue, as_json: bool) -> Result<()> {
     queue.sweep().await?;
     let all = if queue.name().starts_with("sub:") {
-        missed::subscriptions(queue.broker()).await
+        missed::SUBSCRIPTIONS
     } else {
         "SELECT * FROM mq.queues"
     };

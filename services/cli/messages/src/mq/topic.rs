@@ -124,9 +124,8 @@ async fn maintain(broker: &Broker) -> Result<()> {
 async fn list(broker: &Broker, subscriptions: bool, as_json: bool) -> Result<()> {
     maintain(broker).await?;
     let (sql, columns): (String, &[&str]) = if subscriptions {
-        let all = missed::subscriptions(broker).await;
         (
-            format!("{all} ORDER BY subscription"),
+            format!("{} ORDER BY subscription", missed::SUBSCRIPTIONS),
             &SUBSCRIPTION_COLUMNS,
         )
     } else {

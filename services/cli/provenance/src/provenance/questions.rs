@@ -126,13 +126,8 @@ impl Asked {
 
     async fn lost(&self) -> Result<i64> {
         let params: Params = &[&self.since];
-        let rows = match self.client.read_all(statements::LOST, params).await {
-            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) => {
-                self.client.read_all(statements::LOST_BY_SCAN, params).await
-            }
-            rows => rows,
-        };
-        Ok(first_field(&rows?)?)
+        let rows = self.client.read_all(statements::LOST, params).await?;
+        Ok(first_field(&rows)?)
     }
 
     /// An empty answer about a misspelt name must not look like an all-clear.

@@ -94,9 +94,7 @@ async fn period(client: &Client, from: &str, to: Option<&str>) -> Result<(String
 
 async fn switch(client: &Client, function: &str, is_on: bool, json: bool) -> Result<()> {
     let signature = value(client, include_str!("sql/function.sql"), function).await?;
-    // A node of the last release has no ALTER ROUTINE.
-    let kind = value(client, include_str!("sql/kind.sql"), &signature).await?;
-    let statement = format!("ALTER {kind} {signature} SET dbos.record = {is_on}");
+    let statement = format!("ALTER ROUTINE {signature} SET dbos.record = {is_on}");
     client.batch_execute(&statement).await?;
     let columns = [
         ("function", ColumnType::Text),

@@ -199,8 +199,7 @@ impl Socket {
     fn distribute(&mut self, shared: &Shared) -> io::Result<()> {
         let mut state = lock(&shared.state);
         loop {
-            let is_await_all = matches!(state.waiters.front(), Some(Waiter::AwaitAll));
-            match self.decoder.next(&mut self.input, is_await_all)? {
+            match self.decoder.next(&mut self.input)? {
                 None => return Ok(()),
                 Some(Event::Response(response)) => state.answer(response)?,
                 Some(Event::Pushed(pushed)) => {

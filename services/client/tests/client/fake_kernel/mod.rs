@@ -139,11 +139,6 @@ impl Connection {
                     .to_owned(),
             )
         };
-        // As release 46ffae7 does.
-        if setting("dbos_client.partition").is_some() {
-            self.error("42704", "unrecognized configuration parameter");
-            return self.stream.write_all(&self.out).await;
-        }
         self.session = setting("dbos.session");
         self.next = setting("dbos.request").map_or(1, |next| next.parse().unwrap());
         self.given = self.next;
@@ -209,9 +204,7 @@ impl Connection {
         } else if let Some(number) = sql.strip_prefix("SET dbos.new_request TO ") {
             self.next = number.parse().unwrap();
         } else if sql.starts_with("SET dbos_client.window TO ") {
-            // As release 46ffae7 does.
-            self.error("42704", "unrecognized configuration parameter");
-            return self.message(b'Z', b"I");
+            // The fake remembers every response, so any window suits it.
         } else if sql == "SHOW dbos.request" {
             self.text_rows(&[vec![Some(self.next.to_string())]]);
         } else if sql == "SELECT version()" {

@@ -13,7 +13,6 @@ fn directives_and_variables_have_the_meaning_that_slurm_gives_them() {
     let _worker = site.worker("--cpus 4");
     variables_follow_the_final_options(&site);
     files_and_exports_are_honoured(&site);
-    appending_is_refused_while_a_worker_would_empty_the_file(&site);
 }
 
 fn script(site: &Site, directives: &str, body: &str) {
@@ -137,13 +136,4 @@ fn files_and_exports_are_honoured(site: &Site) {
         site.read("log"),
         "dbos: the task ended early: it reached its time limit\n"
     );
-}
-
-fn appending_is_refused_while_a_worker_would_empty_the_file(site: &Site) {
-    let join = r#"SELECT sched.join(0, '{"name": "old", "cpus": 1, "memory": 0}')"#;
-    site.write("join.sql", join);
-    script(site, "-o log --open-mode=append", "true");
-    site.ok("job submit s.sh");
-    site.ok("sql -f join.sql");
-    site.assert_fails("job submit s.sh", 1, "worker old is of an earlier release");
 }

@@ -1,7 +1,6 @@
 //! Installs provenance on a cluster, and turns capture on for the services' tables.
 
-use dbos_client::{Client, Result, ServerKind, Service, first_field};
-use dbos_operation::notify;
+use dbos_client::{Client, Result, ServerKind, Service};
 
 const DEFAULTS: Service = Service {
     name: "provenance capture",
@@ -18,8 +17,6 @@ const DEFAULTS: Service = Service {
     replaceable: &[],
 };
 
-const CAPTURES: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.job')";
-
 /// What an installation did about provenance.
 #[derive(Clone, Copy)]
 pub struct Provenance {
@@ -29,13 +26,9 @@ pub struct Provenance {
     pub capture_started: bool,
 }
 
-/// Returns `None` for PostgreSQL, and for a node of an earlier version.
+/// Returns `None` for PostgreSQL.
 pub async fn install(client: &Client) -> Result<Option<Provenance>> {
     if client.kind() != ServerKind::KernelDb {
-        return Ok(None);
-    }
-    if !first_field::<bool>(&client.read_all(CAPTURES, &[]).await?)? {
-        notify("warning: provenance is not captured, because the node runs an earlier version");
         return Ok(None);
     }
     Ok(Some(Provenance {

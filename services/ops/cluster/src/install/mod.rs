@@ -7,7 +7,7 @@ mod usage;
 use std::time::Duration;
 
 use dbfs::{FileSystem, NewUser};
-use dbos_client::{Client, Options, Service};
+use dbos_client::{Client, Options, ServerKind, Service};
 use dbos_operation::{Result, service};
 
 pub use capture::Provenance;
@@ -51,7 +51,7 @@ pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Insta
     let user = NewUser::named(FILE_SYSTEM_USER);
     files.create_user(user).await?;
     branches::install(client).await?;
-    if problems::is_supported(client).await? {
+    if client.kind() == ServerKind::KernelDb {
         problems::install(client).await?;
         usage::install(client).await?;
     }

@@ -1,6 +1,6 @@
 //! Installs the services' checks of `dbos.problems`.
 
-use dbos_client::{Client, Result, ServerKind, Service, first_field};
+use dbos_client::{Client, Result, Service};
 
 const CHECKS: Service = Service {
     name: "problems",
@@ -24,14 +24,6 @@ const CHECKS: Service = Service {
     procedures: &[],
     replaceable: &[],
 };
-/// The setting came with the same release as the view, which `to_regclass` does not always find.
-const HAS_PROBLEMS: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.branch')";
-
-/// False on PostgreSQL, and on a node of an earlier version.
-pub async fn is_supported(client: &Client) -> Result<bool> {
-    Ok(client.kind() == ServerKind::KernelDb
-        && first_field::<bool>(&client.read_all(HAS_PROBLEMS, &[]).await?)?)
-}
 
 pub async fn install(client: &Client) -> Result<()> {
     CHECKS.migrate(client).await?;
