@@ -290,7 +290,7 @@ long-slurm: long-build
 long-spark: setup-spark build
 	"$(SPARK)/bin/python" -B scheduler/tests/spark/run.py "$(CARGO_TARGET_DIR)/release/dbos" $(ARGS)
 
-LAST_RELEASE = 26a52e5f
+LAST_RELEASE = e5c75c87
 RELEASED ?= $(CARGO_TARGET_DIR)/released/$(LAST_RELEASE)/release/dbos
 $(CARGO_TARGET_DIR)/released/%/release/dbos: | rocksdb
 	mkdir -p "$(CARGO_TARGET_DIR)/released/$*/source"
@@ -354,7 +354,7 @@ check: setup-history setup-check any-rocksdb
 	$(STEP) 'Compiling the workspace with clippy'
 	$(NO_WARNINGS) $(CI_TEST) --no-run
 	$(NO_WARNINGS) $(CI_TEST) --no-run --benches
-	$(CI_TEST) --test build --test docs --test imports --test licences --test procedures --test rules
+	$(CI_TEST) --test build --test docs --test imports --test licences --test procedures --test releases --test rules
 
 fuzz: setup
 	@CARGO="$(CARGO)" scripts/build/fuzz.sh "$(CARGO_TARGET_DIR)/fuzz" "$(FUZZ_SECONDS)" $(ONLY)
