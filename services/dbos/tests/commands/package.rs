@@ -9,7 +9,7 @@ use testkit::Home;
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 
 /// Files that every installation has below its prefix.
-const COMMON_FILES: [&str; 14] = [
+const COMMON_FILES: [&str; 15] = [
     "bin/dbos",
     "bin/dbosctl",
     "bin/dbos-history",
@@ -20,6 +20,7 @@ const COMMON_FILES: [&str; 14] = [
     "share/fish/vendor_completions.d/dbos.fish",
     "lib/systemd/system/dbos.service",
     "lib/dbos/apparmor/dbos",
+    "share/doc/dbos/CHANGELOG.md",
     "share/doc/dbos/LICENSE",
     "share/doc/dbos/README.md",
     "share/doc/dbos/docs/operating/running.md",

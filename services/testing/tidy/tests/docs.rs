@@ -144,8 +144,7 @@ fn only_the_upgrade_pages_mention_earlier_releases() {
     }
     assert!(
         mentions.is_empty(),
-        "move these to {}:\n{}",
-        UPGRADE_PAGES[0],
+        "move these to CHANGELOG.md:\n{}",
         mentions.join("\n")
     );
 }
