@@ -238,7 +238,8 @@ fn settings() -> String {
         "# Settings\n\n\
          ## Settings of a node\n\n\
          Each node reads these from its `config.toml` when it starts. `dbos config --default` prints \
-         them as such a file. [Operating](../operating/settings.md) shows how to change one.\n\n\
+         them as such a file. [Operating](../operating/running.md#configuration) shows how to \
+         change one.\n\n\
          | Setting | Default | Meaning |\n|---|---|---|\n",
     );
     // The first paragraph is the file's heading. Each other is a comment and an assignment.
