@@ -191,7 +191,8 @@ fn the_service_reference_names_every_table_and_procedure() {
     for folder in SERVICE_SQL {
         let scripts = files(&root().join(folder), "sql");
         let sql: String = scripts.iter().map(|path| read(path)).collect();
-        // The manual names the public functions of jobs and queues, and calls all others internal.
+        // The manual names the public functions of these schemas, and calls all others internal.
+        let sql = sql.replace("CREATE OR REPLACE FUNCTION fs.", "");
         let sql = sql.replace("CREATE OR REPLACE FUNCTION sched.", "");
         let sql = sql.replace("CREATE OR REPLACE FUNCTION mq.", "");
         let mut objects = created_objects(&sql);
