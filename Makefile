@@ -22,7 +22,7 @@
 #   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       the paper's nine results within 30 minutes; ONLY=published measures all of docs/report in about 90,
+#   make repro       the paper's nine results; ONLY=published measures all of docs/report,
 #                    and ONLY=beyond,further,costs runs every other figure (docs/performance/benchmarks.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes] [BASE=path/to/another/dbos]
 #   make bench       run the micro-benchmarks, the engine benchmark and bench-budgets
