@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn the_contributors_guide_lists_every_row() {
-        let guide = include_str!("../../../CONTRIBUTING.md");
+        let guide = include_str!("../../../docs/contributing/measuring.md");
         for row in all() {
             assert!(guide.contains(&format!("`{}`", row.name)), "{}", row.name);
         }
