@@ -165,10 +165,7 @@ fn list_line(figure: &Figure, scale: Scale, repeats: u32) -> String {
     if figure.is_published() {
         groups = format!("{groups}, {PUBLISHED}");
     }
-    let mut title = figure.heading();
-    if !figure.aliases.is_empty() {
-        title = format!("{title} (also {})", figure.aliases.join(", "));
-    }
+    let title = figure.heading();
     format!("{:18} {time:5.1} min  {groups:18}  {title}", figure.name)
 }
 
@@ -187,15 +184,6 @@ pub fn list(scale: Scale, repeats: u32) {
 mod tests {
     use super::*;
 
-    /// What `ONLY=` accepts in the releases 46ffae7 and ee1f47e2.
-    const RELEASED: &str = "engine sched-load sched-schedulers sched-partitions sched-table \
-        sched-multi transfers transfers-few reads sched-scan sched-tasks sched-deaths \
-        ipc-ping-pong ipc-pairs ipc-batch ipc-batch-sizes ipc-fan-out ipc-fan-out-sizes \
-        ipc-all-to-all fs-create fs-delete fs-mixes fs-sizes fs-clients fs-parallel fs-aggregate \
-        recovery code-size memory figure-5 figure-6 figure-7 figure-8 figure-10 figure-11 \
-        figure-12 table-1 table-2 durability failover cross-partition jobs mount queues workflows \
-        analytics pgbench cores disk-share model analytics-growth";
-
     fn selected(scale: Scale, only: &[&str]) -> Vec<&'static str> {
         let only: Vec<String> = only.iter().map(ToString::to_string).collect();
         let selected = select(scale, false, &only).unwrap();
@@ -209,15 +197,11 @@ mod tests {
     }
 
     #[test]
-    fn every_released_name_selects_a_figure() {
-        for name in RELEASED.split(' ') {
-            assert!(!selected(Scale::Default, &[name]).is_empty(), "{name}");
-        }
-        let both = ["ipc-fan-out", "figure-8", "fs-parallel"];
-        assert_eq!(
-            selected(Scale::Default, &both),
-            ["figure-8", "figure-11", "disk-share"]
-        );
+    fn only_figures_and_groups_can_be_named() {
+        let twice = ["figure-8", "figure-8", "disk-share"];
+        assert_eq!(selected(Scale::Default, &twice), ["figure-8", "disk-share"]);
+        let refused = select(Scale::Default, false, &["ipc-fan-out".into()]);
+        assert!(refused.is_err_and(|error| error.to_string().contains("figure-8")));
     }
 
     #[test]
@@ -227,7 +211,7 @@ mod tests {
             let line = list_line(figure, Scale::Default, 5);
             let words: Vec<&str> = line.split([' ', ',', '(', ')']).collect();
             assert_eq!(words[0], figure.name);
-            for name in groups.iter().chain(figure.aliases) {
+            for name in &groups {
                 assert_eq!(words.contains(name), figure.has_name(name), "{line}");
             }
         }

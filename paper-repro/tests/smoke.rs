@@ -72,7 +72,7 @@ fn check(out: &Path, experiment: &str) {
 }
 
 #[test]
-fn a_released_name_runs_its_figure_on_two_binaries_in_pairs() {
+fn a_figure_runs_on_two_binaries_in_pairs() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path();
     let base = Path::new(env!("CARGO_BIN_EXE_paper-repro")).with_file_name("dbos");
@@ -80,7 +80,7 @@ fn a_released_name_runs_its_figure_on_two_binaries_in_pairs() {
         "--scale",
         "smoke",
         "--only",
-        "fs-aggregate",
+        "table-2",
         "--port",
         "26500",
         "--repeats",

@@ -17,7 +17,6 @@ const WRITERS: u32 = 4;
 
 pub const FIGURE: Figure = Figure {
     name: "disk-share",
-    aliases: &["fs-parallel"],
     title: "Parallel writes against the disk",
     unit: "MiB/s",
     profiled: Some((WRITE, WRITERS as f64)),

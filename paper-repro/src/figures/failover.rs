@@ -28,7 +28,6 @@ const EVENTS: [(&str, u16, f64); 4] = [
 
 pub const FIGURE: Figure = Figure {
     name: "failover",
-    aliases: &["recovery"],
     title: "Failover",
     differ: "A killed process closes its sockets at once. A machine that loses power does not.",
     unit: "tasks/s",

@@ -22,7 +22,6 @@ const COMMANDS: [(&str, u32); 3] = [("true", 800), ("sleep 0.01", 640), ("sleep 
 
 pub const FIGURE: Figure = Figure {
     name: "jobs",
-    aliases: &["sched-tasks"],
     title: "Real processes, against xargs",
     differ: "xargs records nothing and survives nothing. It shows how fast this machine starts \
              processes.",

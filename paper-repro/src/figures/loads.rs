@@ -43,7 +43,6 @@ pub const POINT_READS: Figure = Figure {
 
 pub const MESSAGE_PATTERNS: Figure = Figure {
     name: "ipc-patterns",
-    aliases: &["ipc-all-to-all", "ipc-fan-out-sizes"],
     title: "Messages, against gRPC, Redis and NATS",
     differ: "gRPC replies from a thread of the client's process. The others pass each message \
              through their server.",

@@ -47,7 +47,6 @@ const PAPER_MARK: &str = "paper's ratio to gRPC";
 
 pub const PING_PONG: Figure = Figure {
     name: "figure-6",
-    aliases: &["ipc-ping-pong", "ipc-pairs"],
     part: Part::Paper("Figure 6"),
     title: "Messages, one at a time",
     claim: "0.51 to 0.76 × the throughput of direct calls with gRPC.",
@@ -68,7 +67,6 @@ pub const PING_PONG: Figure = Figure {
 
 pub const BATCH: Figure = Figure {
     name: "figure-7",
-    aliases: &["ipc-batch", "ipc-batch-sizes"],
     part: Part::Paper("Figure 7"),
     title: "Messages in batches",
     claim: "Up to 2.7 × gRPC's throughput with 64 B, and 0.52 × with 8 KB.",
@@ -89,7 +87,6 @@ pub const BATCH: Figure = Figure {
 
 pub const FAN_OUT: Figure = Figure {
     name: "figure-8",
-    aliases: &["ipc-fan-out"],
     part: Part::Paper("Figure 8"),
     title: "Messages to many receivers",
     claim: "2.3 × gRPC's throughput with 40 receivers, at 0.36 × its median latency.",

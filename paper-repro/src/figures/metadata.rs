@@ -35,7 +35,6 @@ const PAPER_CORES: f64 = 40.0;
 
 pub const CREATE_DELETE: Figure = Figure {
     name: "table-1",
-    aliases: &["fs-create", "fs-delete"],
     part: Part::Paper("Table 1"),
     title: "Files, create and delete",
     claim: "About 10 × the rate of `touch` and `rm` on ext4, or 7,600 files/s per core.",
@@ -55,7 +54,6 @@ pub const CREATE_DELETE: Figure = Figure {
 
 pub const AGGREGATE: Figure = Figure {
     name: "table-2",
-    aliases: &["fs-aggregate"],
     part: Part::Paper("Table 2"),
     title: "Analytics over files",
     claim: "SQL takes 0.65 ms and 2 lines; a C++ walk of the directories takes 15 × as long and 98 \

@@ -114,8 +114,6 @@ impl Part {
 pub struct Figure {
     /// Of its files, and for ONLY=.
     pub name: &'static str,
-    /// Further names for ONLY=, under which releases measured the same thing.
-    pub aliases: &'static [&'static str],
     pub part: Part,
     pub title: &'static str,
     /// The paper's result and setup. Each is empty if no paper has one.
@@ -158,7 +156,6 @@ impl Plan {
 /// Default fields for a figure that the papers do not have.
 const BEYOND: Figure = Figure {
     name: "",
-    aliases: &[],
     part: Part::Beyond,
     title: "",
     claim: "",
@@ -253,7 +250,7 @@ pub const ALL: [&Figure; 68] = [
 impl Figure {
     pub fn has_name(&self, name: &str) -> bool {
         let is_group = self.part.group() == name || (name == PUBLISHED && self.is_published());
-        self.name == name || is_group || self.aliases.contains(&name)
+        self.name == name || is_group
     }
 
     pub fn is_published(&self) -> bool {

@@ -40,7 +40,6 @@ const PAPER_BLOCK: usize = 8 << 10;
 
 pub const BY_CLIENTS: Figure = Figure {
     name: "figure-11",
-    aliases: &["fs-parallel"],
     part: Part::Paper("Figure 11"),
     title: "Files, many clients",
     claim: "Reads fill the network with 4 clients, and writes fill it too.",
@@ -62,7 +61,6 @@ pub const BY_CLIENTS: Figure = Figure {
 
 pub const BY_NODES: Figure = Figure {
     name: "figure-12",
-    aliases: &[],
     part: Part::Paper("Figure 12"),
     title: "Files, more nodes",
     claim: "Throughput drops from one node to two, then grows almost linearly to eight.",

@@ -33,7 +33,6 @@ const SHAPES: [(&str, Shape); 4] = [
 
 pub const FIGURE: Figure = Figure {
     name: "figure-10",
-    aliases: &["fs-mixes"],
     part: Part::Paper("Figure 10"),
     title: "Files, random blocks",
     claim: "Writes match or exceed ext4, the local file system. Reads are well behind, less so \

@@ -50,7 +50,6 @@ const SETUP_MS: u64 = 1000;
 
 pub const FIGURE: Figure = Figure {
     name: "figure-5",
-    aliases: &[],
     part: Part::Paper("Figure 5"),
     title: "Scheduling tasks",
     claim: "750,000 tasks/s on 80 cores, or 9,375 per core, with 99 % of the calls under 1 ms.",

@@ -33,7 +33,6 @@ const WORKFLOW_SHAPES: [(&str, workflow::Shape); 3] = [
 
 pub const TRANSFERS: Figure = Figure {
     name: "cross-partition",
-    aliases: &["transfers", "transfers-few"],
     title: "Transactions across partitions, against PostgreSQL",
     differ: "PostgreSQL has no partitions, so the share does not matter to it.",
     unit: "transfers/s",
@@ -44,7 +43,6 @@ pub const TRANSFERS: Figure = Figure {
 
 pub const QUEUES: Figure = Figure {
     name: "queues",
-    aliases: &[],
     title: "Queues, against PostgreSQL and JetStream",
     differ: "JetStream runs with its default, a sync every two minutes, so it promises less than \
              the two databases. A sync per write needs nats-server 2.10, which Debian 12 lacks.",
@@ -75,7 +73,6 @@ pub const BACKLOG: Figure = Figure {
 
 pub const WORKFLOWS: Figure = Figure {
     name: "workflows",
-    aliases: &[],
     title: "Durable workflows, against PostgreSQL",
     differ: "The load replays the library's statements. The library itself would limit the rate.",
     unit: "operations/s",

@@ -89,9 +89,6 @@ fn the_papers_nine_come_first_under_their_numbers() {
 fn names_are_unique() {
     let names: BTreeSet<&str> = ALL.iter().map(|figure| figure.name).collect();
     assert_eq!(names.len(), ALL.len());
-    for figure in ALL {
-        assert!(figure.aliases.iter().all(|alias| !names.contains(alias)));
-    }
 }
 
 #[test]
