@@ -4,6 +4,7 @@
 //! `variables.md` lists the environment variables; `services/testing/tidy` checks it against the code.
 
 mod advice;
+mod aliases;
 
 use std::path::Path;
 

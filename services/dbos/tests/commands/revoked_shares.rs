@@ -70,6 +70,8 @@ async fn a_revoked_share_closes_the_past_and_a_rollback_names_it() {
 
     for line in [
         &format!("job share {job} bob --revoke"),
+        &format!("job share {job} bob"),
+        &format!("job unshare {job} bob"),
         "queue unshare q bob",
         "topic unshare t bob",
         "fs unshare bob",

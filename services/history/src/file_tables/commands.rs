@@ -29,6 +29,7 @@ pub enum Command {
         name: String,
     },
     /// Remove a table's description, and keep its files
+    #[command(name = "rm", visible_alias = "remove")]
     Remove {
         /// The table's name
         #[arg(value_parser = table_name)]

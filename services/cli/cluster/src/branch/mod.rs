@@ -51,7 +51,7 @@ enum Command {
     /// Move a branch's changes to today's trunk, and resolve their conflicts
     Rebase(rebase::RebaseArgs),
     /// Remove a branch with all its changes
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm", visible_alias = "drop")]
     Drop {
         /// Its name
         branch: String,

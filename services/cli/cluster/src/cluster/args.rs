@@ -153,6 +153,7 @@ pub enum ClusterCommand {
     ///
     /// Its replicas move to the other nodes. Then its process is stopped and its data is deleted.
     /// Repeat the command to finish an interrupted removal.
+    #[command(name = "rm", visible_alias = "remove")]
     Remove {
         /// Node id
         node: u16,
@@ -207,7 +208,8 @@ pub enum ClusterCommand {
         #[command(flatten)]
         name: Name,
     },
-    /// Stop the background workers, if there are any, and all nodes. The data is kept
+    /// The same as `dbos down`
+    #[command(hide = true)]
     Down(DownArgs),
     /// List your local clusters
     List {

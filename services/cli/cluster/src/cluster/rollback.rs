@@ -137,7 +137,7 @@ fn warn_of_shares(found: &Result<Vec<Share>>) {
     if !shares.is_empty() {
         tell(
             "hint: revoke a share with `dbos fs unshare`, `dbos queue unshare`, \
-             `dbos topic unshare` or `dbos job share --revoke`",
+             `dbos topic unshare` or `dbos job unshare`",
         );
     }
 }

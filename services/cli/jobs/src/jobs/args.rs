@@ -258,9 +258,16 @@ pub enum JobCommand {
         id: i64,
         /// The role; its members may read the job too
         role: String,
-        /// End the sharing
-        #[arg(long)]
+        /// The same as `dbos job unshare`
+        #[arg(long, hide = true)]
         revoke: bool,
+    },
+    /// Stop sharing a job with a role
+    Unshare {
+        /// The job's id
+        id: i64,
+        /// The role
+        role: String,
     },
     /// List or set the Unix users under which the jobs of roles run
     RunAs {

@@ -77,6 +77,7 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
         JobCommand::Share { id, role, revoke } => {
             access::share(jobs, id, &role, !revoke, json).await
         }
+        JobCommand::Unshare { id, role } => access::share(jobs, id, &role, false, json).await,
         JobCommand::RunAs {
             role,
             unix_user,

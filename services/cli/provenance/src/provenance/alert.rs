@@ -45,7 +45,7 @@ pub enum AlertCommand {
     /// List the alerts, how often they have fired, and their errors
     List,
     /// Remove an alert. Its topic stays
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm", visible_alias = "remove")]
     Remove {
         /// The alert's name
         #[arg(id = "alert", value_name = "NAME")]

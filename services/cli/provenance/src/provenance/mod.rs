@@ -38,6 +38,7 @@ enum ProvenanceCommand {
     /// Print the events of this database, as a change feed
     Events(events::EventsArgs),
     /// Forget a consumer of the change feed, so that it holds no events back
+    #[command(name = "rm-consumer", visible_alias = "drop-consumer")]
     DropConsumer {
         /// The name that `events --consumer` was given
         consumer: String,

@@ -55,7 +55,7 @@ fn a_table_follows_the_files_of_its_directory() {
         .0
         .kernel("UPDATE history.file_table SET description = '{}'");
     files.assert_refused(&SELECT, &["the description of files.t is not valid"]);
-    files.0.history(&["table", "remove", "t"]);
+    files.0.history(&["table", "rm", "t"]);
     files.assert_refused(&SELECT, &["42P01"]);
     assert_eq!(
         files.0.home.dbos(&["fs", "cat", "/it's %/a.csv"]),
