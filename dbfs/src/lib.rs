@@ -198,7 +198,7 @@ impl FileSystem {
         let row = rows.first().ok_or_else(|| {
             Error::request(format!("no such user: {user}"))
                 .sqlstate_is(sqlstate::UNDEFINED_FILE)
-                .hint(format!("`dbos fs install --user {user}` makes the user"))
+                .hint(format!("`dbos install --user {user}` makes the user"))
         })?;
         Ok(Tree::new(
             self.client.clone(),

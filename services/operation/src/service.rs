@@ -5,7 +5,7 @@ use dbos_client::{Class, Client, Error, Options};
 use crate::{Failure, Result, Servers};
 
 /// For a service whose tables or procedures are missing, perhaps only those that are new.
-pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to install all services on a local cluster, or run `dbos install`, `dbos task install`, `dbos msg install` or `dbos fs install`. Use the same --name or --target as in this command";
+pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to install all services on a local cluster, or run `dbos install`. Use the same --name or --target as in this command";
 
 /// For a command that shares something in a database without the services' access rules.
 pub const NO_ACCESS_CONTROL: &str = "nothing can be shared, because this database has no access control for the service; `dbos up --secure` and `dbos install --access-rules` install it";

@@ -164,7 +164,7 @@ fn log_once(options: &Options, last_problem: &mut String, error: &Error) {
     let problem = match error.sqlstate() {
         Some(NOT_THERE) => "the pool has declared this worker lost: its tasks run again".into(),
         _ if is_not_installed(error) => {
-            format!("no jobs run until `dbos up` or `dbos task install`: {error}")
+            format!("no jobs run until `dbos up` or `dbos install`: {error}")
         }
         _ => format!("cannot reach the job scheduler, and keeps trying: {error}"),
     };

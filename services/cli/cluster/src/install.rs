@@ -1,24 +1,59 @@
 //! `dbos install`, and the report of an installation.
 
-use clap::Args;
-use cli_console::TargetArgs;
+use clap::{Args, ValueEnum};
 use cli_console::output::spinner;
-use dbos_cluster::install::{Installation, Outcome, client_options, migrate_services};
+use cli_console::{TargetArgs, block_on};
+use dbos_client::Client;
+use dbos_cluster::install::{self, Installation, Outcome, Part, Request, Scope};
 use dbos_operation::{Result, service};
+use dbos_text::escape;
 use serde_json::{Value, json};
+
+use crate::BranchFlag;
 
 #[derive(Args)]
 pub struct InstallArgs {
+    /// Also replace the services' procedures with the originals, which undoes your changes to them
+    #[arg(long)]
+    restore_procedures: bool,
+    /// Install only this part, and turn no capture on
+    #[arg(long, value_name = "PART")]
+    only: Option<Only>,
+    /// Also create this user of the file system. An ordinary role can create only the user that has
+    /// its name, and installs nothing
+    #[arg(long)]
+    user: Option<String>,
     /// Also install the access rules, which needs a superuser. A secure local cluster always gets
     /// them. They cannot be removed
     #[arg(long)]
     access_rules: bool,
-    /// Print one line of JSON: services, each with name, installed and access_rules; and
-    /// provenance, with installed and capture_started, or null on PostgreSQL
+    /// Print one line of JSON: services, each with name, installed and access_rules;
+    /// provenance, with installed and capture_started, or null; and with --user, user_created
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    branch: BranchFlag,
+    #[command(flatten)]
     target: TargetArgs,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Only {
+    Scheduler,
+    Files,
+    Messages,
+    Provenance,
+}
+
+impl Only {
+    fn scope(self) -> Scope {
+        match self {
+            Self::Scheduler => Scope::Service(Part::Scheduler),
+            Self::Files => Scope::Service(Part::Files),
+            Self::Messages => Scope::Service(Part::Messages),
+            Self::Provenance => Scope::Provenance,
+        }
+    }
 }
 
 /// Adds the installation's fields to a JSON object.
@@ -38,6 +73,14 @@ pub fn add_to(installation: &Installation, report: &mut Value) {
 
 /// One line about all services, and one more if capture has just been turned on.
 pub fn summary(installation: &Installation) -> String {
+    if let ([], Some(provenance)) = (&installation.services[..], installation.provenance) {
+        let state = if provenance.installed {
+            "installed now"
+        } else {
+            "up to date"
+        };
+        return format!("provenance: {state}");
+    }
     let describe = |outcome: &Outcome| match outcome.installed {
         true => format!("{} (installed now)", outcome.service),
         false => outcome.service.to_owned(),
@@ -61,17 +104,51 @@ pub fn summary(installation: &Installation) -> String {
     format!("services: {}{rules}{capture}", services.join(", "))
 }
 
-pub async fn run(args: InstallArgs) -> Result<()> {
-    let client = service::client_with(&args.target, client_options()).await?;
-    let is_secure = args.target.cluster()?.is_some_and(|spec| spec.secure);
-    let progress = spinner("installing the services");
-    let installation = migrate_services(&client, args.access_rules || is_secure).await?;
-    progress.finish_and_clear();
-    let mut report = json!({});
-    add_to(&installation, &mut report);
-    match args.json {
-        true => println!("{report}"),
-        false => println!("{}", summary(&installation)),
+pub fn run(mut args: InstallArgs) -> Result<()> {
+    std::mem::take(&mut args.branch).enter(&mut args.target)?;
+    block_on(install_and_report(&args))
+}
+
+async fn install_and_report(args: &InstallArgs) -> Result<()> {
+    let client = service::client_with(&args.target, install::client_options()).await?;
+    let mut report = json!({"services": [], "provenance": null});
+    let mut lines = Vec::new();
+    if !creates_only_a_user(&client, args).await? {
+        let is_secure = args.target.cluster()?.is_some_and(|spec| spec.secure);
+        let request = Request {
+            scope: args.only.map_or(Scope::All, Only::scope),
+            with_rules: args.access_rules || is_secure,
+            restores_procedures: args.restore_procedures,
+        };
+        let progress = spinner("installing the services");
+        let installation = install::run(&client, request).await?;
+        progress.finish_and_clear();
+        add_to(&installation, &mut report);
+        lines.push(summary(&installation));
+        if args.restore_procedures && !installation.services.is_empty() {
+            lines.push("procedures: restored".to_owned());
+        }
+    }
+    if let Some(user) = &args.user {
+        let is_created = install::create_user(&client, user).await?;
+        report["user_created"] = json!(is_created);
+        let state = if is_created {
+            "created"
+        } else {
+            "already exists"
+        };
+        lines.push(format!("user {} {state}", escape::line(user)));
+    }
+    if args.json {
+        println!("{report}");
+    } else {
+        println!("{}", lines.join("\n"));
     }
     Ok(())
+}
+
+/// An ordinary role that asks for more than a user gets the server's refusal.
+async fn creates_only_a_user(client: &Client, args: &InstallArgs) -> Result<bool> {
+    let asks_for_more = args.access_rules || args.restore_procedures;
+    Ok(args.user.is_some() && !asks_for_more && install::is_restricted(client).await?)
 }

@@ -51,7 +51,7 @@ pub fn debug(command: DebugCommand) -> Result<()> {
 }
 
 pub fn install(args: InstallArgs) -> Result<()> {
-    block_on(install::run(args))
+    install::run(args)
 }
 
 pub fn backup(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<()> {

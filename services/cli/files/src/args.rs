@@ -33,6 +33,7 @@ fn limit(text: &str) -> Result<Limit, String> {
 #[derive(Subcommand)]
 pub enum FsCommand {
     /// Create the file system's tables and procedures, and the user
+    #[command(hide = true)]
     Install,
     /// Create a directory
     Mkdir {

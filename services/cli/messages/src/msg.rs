@@ -24,6 +24,7 @@ const TURN_WAIT: Duration = Duration::from_secs(5);
 #[derive(Subcommand)]
 pub enum MsgCommand {
     /// Create the tables and procedures of mailboxes, queues and topics
+    #[command(hide = true)]
     Install,
     /// Send a message to one or more receivers
     ///

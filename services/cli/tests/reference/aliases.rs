@@ -23,6 +23,19 @@ fn listed(command: &Command, path: &str) -> Vec<String> {
 fn both_spellings_parse() {
     for (line, alias) in [
         ("down", "cluster down"),
+        (
+            "install --only scheduler --restore-procedures",
+            "task install",
+        ),
+        (
+            "install --only messages --restore-procedures",
+            "msg install",
+        ),
+        (
+            "install --only files --user ann --branch b",
+            "fs install --user ann --branch b",
+        ),
+        ("install --only provenance", "provenance install"),
         ("cluster rm 2", "cluster remove 2"),
         ("branch rm b", "branch drop b"),
         ("provenance alert rm a", "provenance alert remove a"),
@@ -42,6 +55,7 @@ fn the_help_has_one_name_for_each_action() {
         Vec::from_iter(lines.iter().filter(|line| line.ends_with(&ending)))
     };
     assert_eq!(named("down"), ["dbos down"]);
+    assert_eq!(named("install"), ["dbos install"]);
     assert!(named("remove").is_empty() && named("drop").is_empty());
     assert_eq!(named("share").len(), named("unshare").len());
 }

@@ -16,6 +16,7 @@ mod environment;
 mod files;
 mod governance;
 mod home;
+mod install;
 mod jobs;
 mod lifecycle;
 mod local_users;

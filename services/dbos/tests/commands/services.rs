@@ -133,14 +133,10 @@ fn file_commands_say_what_is_wrong(cluster: &LocalCluster) {
         (
             &["fs", "stat", "/a", "--user", "nobody"],
             4,
-            "`dbos fs install --user nobody`",
+            "`dbos install --user nobody`",
         ),
-        (&["task", "list"], 1, "`dbos task install`"),
-        (
-            &["msg", "send", "--to", "1", "hello"],
-            1,
-            "`dbos msg install`",
-        ),
+        (&["task", "list"], 1, "`dbos install`"),
+        (&["msg", "send", "--to", "1", "hello"], 1, "`dbos install`"),
     ] {
         let (found, stderr) = fails(cluster, args);
         assert!(

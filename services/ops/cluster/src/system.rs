@@ -86,7 +86,11 @@ async fn install_and_start(spec: &ClusterSpec) -> Result<(Installation, Vec<back
     let progress = Progress::start("installing the services");
     let client = service::client_with(&spec.target(), install::client_options()).await?;
     let is_new = spec.secure && !scheduler::has_access_rules(&client).await?;
-    let services = install::migrate_services(&client, spec.secure).await?;
+    let request = install::Request {
+        with_rules: spec.secure,
+        ..install::Request::default()
+    };
+    let services = install::run(&client, request).await?;
     if spec.secure {
         security::set_up(&client).await?;
     }

@@ -58,7 +58,7 @@ enum Command {
     },
 }
 
-#[derive(Args)]
+#[derive(Args, Default)]
 pub struct BranchFlag {
     /// Work in this branch; see `dbos branch`
     #[arg(long, global = true, value_name = "BRANCH")]

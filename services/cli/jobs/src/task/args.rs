@@ -5,6 +5,7 @@ use clap::{Subcommand, ValueEnum};
 #[derive(Subcommand)]
 pub enum TaskCommand {
     /// Create the scheduler's tables and procedures
+    #[command(hide = true)]
     Install,
     /// Submit a command as a task; the next free worker runs it
     Submit {

@@ -25,6 +25,7 @@ pub struct ProvenanceArgs {
 #[derive(Subcommand)]
 enum ProvenanceCommand {
     /// Create or update the schema provenance; `dbos up` and `dbos install` do this too
+    #[command(hide = true)]
     Install,
     /// Record the writes of a table, or also its reads
     Enable(capture::EnableArgs),

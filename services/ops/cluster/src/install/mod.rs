@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use dbfs::{FileSystem, NewUser};
 use dbos_client::{Client, Options, Service};
-use dbos_operation::{Result, service};
+use dbos_operation::{Failure, Result, service};
 
 pub use capture::Provenance;
 
@@ -25,7 +25,27 @@ pub fn client_options() -> Options {
     }
 }
 
-/// What [`migrate_services`] did for one service.
+/// What [`run`] installs.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Scope {
+    /// Also branches, monitoring and the default capture.
+    #[default]
+    All,
+    Service(Part),
+    /// The schema `provenance`, without any capture.
+    Provenance,
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct Request {
+    pub scope: Scope,
+    /// A service that has access rules keeps them in any case.
+    pub with_rules: bool,
+    /// Loads all procedures of the services again, also those that a user has replaced.
+    pub restores_procedures: bool,
+}
+
+/// What [`run`] did for one service.
 pub struct Outcome {
     pub service: &'static str,
     /// True if a migration ran, or a procedure or a rule had to be created.
@@ -33,23 +53,55 @@ pub struct Outcome {
     pub has_access_rules: bool,
 }
 
-/// What [`migrate_services`] did.
+/// What [`run`] did.
 pub struct Installation {
     pub services: Vec<Outcome>,
-    /// `None` on PostgreSQL.
+    /// `None` on PostgreSQL, and for a single service.
     pub provenance: Option<Provenance>,
 }
 
-/// Applies the pending migrations, and creates the file system's default user. A service that has
-/// access rules keeps them, whatever `with_rules` says.
-pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Installation> {
+/// Applies the pending migrations, and creates the file system's default user.
+pub async fn run(client: &Client, request: Request) -> Result<Installation> {
+    match request.scope {
+        Scope::All => install_all(client, request).await,
+        Scope::Service(part) => Ok(Installation {
+            services: vec![part.install(client, request).await?],
+            provenance: None,
+        }),
+        Scope::Provenance => Ok(Installation {
+            services: Vec::new(),
+            provenance: Some(Provenance {
+                installed: provenance::install(client).await?,
+                capture_started: false,
+            }),
+        }),
+    }
+}
+
+/// Creates a user of the file system. Returns false if it exists.
+pub async fn create_user(client: &Client, name: &str) -> Result<bool> {
+    let files = FileSystem::new(client.clone());
+    match files.create_user(NewUser::named(name)).await {
+        Err(error) if error.sqlstate() == Some(sqlstate::INSUFFICIENT_PRIVILEGE) => {
+            let hint = "an ordinary role creates only the user that has its name";
+            Err(Failure::from(error).hint(hint))
+        }
+        created => Ok(created?),
+    }
+}
+
+/// True if the access rules bind the client's role. It finds the file system installed, and may
+/// not change it.
+pub async fn is_restricted(client: &Client) -> Result<bool> {
+    let identity = dbfs::identity(client).await?;
+    Ok(identity.is_some_and(|identity| !identity.is_administrator))
+}
+
+async fn install_all(client: &Client, request: Request) -> Result<Installation> {
     let mut outcomes = Vec::new();
     for part in [Part::Scheduler, Part::Files, Part::Messages] {
-        outcomes.push(part.migrate(client, with_rules).await?);
+        outcomes.push(part.install(client, request).await?);
     }
-    let files = FileSystem::new(client.clone());
-    let user = NewUser::named(FILE_SYSTEM_USER);
-    files.create_user(user).await?;
     branches::install(client).await?;
     if problems::is_supported(client).await? {
         problems::install(client).await?;
@@ -61,19 +113,26 @@ pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Insta
     })
 }
 
-#[derive(Clone, Copy)]
-enum Part {
+/// A system service.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Part {
     Scheduler,
     Files,
     Messages,
 }
 
 impl Part {
-    async fn migrate(self, client: &Client, with_rules: bool) -> dbos_client::Result<Outcome> {
+    async fn install(self, client: &Client, request: Request) -> Result<Outcome> {
         let mut installed = self.service().migrate(client).await?;
-        let has_access_rules = with_rules || self.has_rules(client).await?;
+        let has_access_rules = request.with_rules || self.has_rules(client).await?;
         if has_access_rules {
             installed |= self.install_rules(client).await?;
+        }
+        if request.restores_procedures {
+            self.restore_procedures(client).await?;
+        }
+        if self == Self::Files {
+            create_user(client, FILE_SYSTEM_USER).await?;
         }
         Ok(Outcome {
             service: self.service().name,
@@ -87,6 +146,14 @@ impl Part {
             Self::Scheduler => scheduler::SERVICE,
             Self::Files => dbfs::SERVICE,
             Self::Messages => ipc::SERVICE,
+        }
+    }
+
+    async fn restore_procedures(self, client: &Client) -> dbos_client::Result<()> {
+        match self {
+            Self::Scheduler => scheduler::install(client).await,
+            Self::Files => dbfs::install(client).await,
+            Self::Messages => ipc::install(client).await,
         }
     }
 
