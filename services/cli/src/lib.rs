@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli_console::exit::{self, BROKEN_PIPE};
 use cli_console::output::Terminal;
+use cli_files::FsCommand;
 use dbos_backup::Catalogues;
 use dbos_operation::{Result, inherited, program};
 use kernel_api::NodeConfig;
@@ -64,6 +65,9 @@ pub fn main(kernel: &Kernel) -> ExitCode {
 }
 
 fn run(command: Command, kernel: &Kernel) -> Result<()> {
+    if !runs_with_removed_variable(&command) {
+        dbos_cluster::refuse_removed_variable()?;
+    }
     match command {
         Command::Up { args, no_dashboard } => cli_cluster::up(&args, !no_dashboard),
         Command::Down(args) => cli_cluster::down(&args),
@@ -131,6 +135,28 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         Command::Demo { json, keep } => cli_demo::demo(json, keep),
         Command::Completions { shell } => help::completions(shell),
         Command::Man { directory } => help::man_pages(&directory),
+    }
+}
+
+fn runs_with_removed_variable(command: &Command) -> bool {
+    match command {
+        // These reach no cluster by the environment. Running nodes and workers start the first two.
+        Command::Node { .. }
+        | Command::Runner
+        | Command::Config { .. }
+        | Command::Completions { .. }
+        | Command::Man { .. } => true,
+        // A running worker starts this for a sandbox.
+        Command::Fs {
+            command: FsCommand::Mount(_),
+            target,
+            ..
+        } => target.url.is_some() && target.is_explicit,
+        // `dbos slurm env` replaces the variable.
+        Command::Slurm { .. } => true,
+        // `dbos-history` prints its help, or refuses.
+        Command::History(_) => true,
+        _ => false,
     }
 }
 

@@ -8,12 +8,14 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use dbos_client::Target;
+use dbos_text::removed_variable;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use crate::error::{SqlError, SqlState, report};
 use crate::kernel::Kernel;
+use crate::output::tell;
 use crate::{archive, file_tables, port, query, questions};
 
 const TARGET_VARIABLE: &str = "DBOS_HISTORY_TARGET";
@@ -92,6 +94,11 @@ async fn run(command: Command, global: &Global) -> Result<()> {
 
 pub fn main() -> ExitCode {
     let cli = Cli::parse();
+    if removed_variable::stops_commands() {
+        tell(format!("dbos: {}", removed_variable::MESSAGE));
+        tell(format!("hint: {}", removed_variable::HINT));
+        return ExitCode::from(2);
+    }
     let default = format!("dbos_history=info,{}=info", pg_wire::tls::LOG_TARGET);
     let filter = EnvFilter::try_from_env("DBOS_LOG").unwrap_or_else(|_| default.into());
     let log = tracing_subscriber::fmt().with_env_filter(filter);

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -48,16 +49,38 @@ def test_outside_a_task_the_first_variable_decides(lab):
     assert found("DBOS_CLUSTER_URL=") == "default"
     assert found(f"DBOS_CLUSTER_URL={lab},{lab}") == "lab"
     assert found(f"DBOS_CLUSTER_URL='host=127.0.0.1,127.0.0.1 port={port} user=dbos'") == "lab"
-    assert found(f"DBOS_CLUSTER_URL={lab} DBOS_SLURM_TARGET=default") == "default"
+    assert found("DBOS_CLUSTER_URL=default DBOS_TASK_CLUSTER=lab") == "default"
     assert found('eval "$(dbos slurm env --name lab)"; env -u XDG_DATA_HOME') == "lab"
 
 
 def test_a_task_finds_its_cluster_whatever_it_inherits(lab, tmp_path):
-    assert found("DBOS_SLURM_TARGET=default dbos run --name lab --") == "lab"
+    assert found("DBOS_CLUSTER_URL=default dbos run --name lab --") == "lab"
     assert found(f"DBOS_CLUSTER_URL={lab} dbos run --name default --") == "default"
     assert found("dbos run --name lab -- env -u XDG_DATA_HOME") == "lab"
     assert found(f"XDG_DATA_HOME={tmp_path} dbos run --target {lab} --") == "lab"
+    assert found("dbos run --name lab --env DBOS_CLUSTER_URL=default --") == "default"
+
+
+@pytest.mark.parametrize("client", CLIENTS.strip().splitlines())
+def test_the_removed_variable_stops_a_client_with_a_hint_that_works(lab, client):
+    script = f"export DBOS_SLURM_TARGET=lab; {client}"
+    refused = subprocess.run(["sh", "-c", script], capture_output=True, text=True)
+    assert refused.stdout == ""
+    hint = re.findall(r"`(export .*?)`", refused.stderr)[-1]
+    assert found(f"export DBOS_SLURM_TARGET=lab; {hint};") == "lab"
+
+
+def test_slurm_env_replaces_the_removed_variable(lab):
+    old = "export DBOS_SLURM_TARGET=lab;"
+    assert found(f'{old} eval "$(dbos slurm env)";') == "lab"
+    assert found(f'{old} eval "$(dbos slurm env --name default)";') == "default"
+    assert found("DBOS_SLURM_TARGET=") == "default"
+
+
+def test_a_task_with_the_removed_variable_keeps_its_cluster(lab):
+    # In the stored job, and in the environment that the task's process starts with.
     assert found("dbos run --name lab --env DBOS_SLURM_TARGET=default --") == "default"
+    assert found("dbos run --name lab -- env DBOS_SLURM_TARGET=default") == "default"
 
 
 def test_a_task_finds_the_cluster_of_a_worker_with_a_url(lab):

@@ -2,6 +2,7 @@
 //! terminals, spreadsheets and JSON readers.
 
 pub mod escape;
+pub mod removed_variable;
 pub mod times;
 pub mod units;
 

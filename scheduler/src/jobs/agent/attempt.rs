@@ -159,6 +159,7 @@ async fn prepare(
     if let Some(share) = &share {
         start.processors.clone_from(&share.numbers);
     }
+    super::discovery::rename_stored_variable(&mut start)?;
     if wanted.is_none() {
         super::discovery::set_variables(&context.runners, owner.as_ref(), &mut start)?;
     }

@@ -2,9 +2,15 @@
 //!
 //! docs/reference/command-line.md has the rules. A task's login outranks these variables.
 
+use std::collections::BTreeMap;
+
+use dbos_text::removed_variable;
+
 use super::allocation::variable;
 use super::owner::Owner;
 use crate::runner::{Runners, Start};
+
+const URL_VARIABLE: &str = "DBOS_CLUSTER_URL";
 
 /// Replaces what the task has inherited, which may name another cluster. A variable that the job
 /// sets explicitly stays.
@@ -26,8 +32,9 @@ pub fn set_variables(
     let finds_name = !data_home.is_empty() && inherited_home.is_none_or(|home| home == data_home);
     let urls = if finds_name { "" } else { &location.urls };
     for (name, value) in [
-        ("DBOS_SLURM_TARGET", ""),
-        ("DBOS_CLUSTER_URL", urls),
+        // A job without a stored environment inherits the worker's.
+        (removed_variable::NAME, ""),
+        (URL_VARIABLE, urls),
         ("DBOS_TASK_CLUSTER", ""),
         ("DBOS_DATA_HOME", data_home),
     ] {
@@ -37,4 +44,54 @@ pub fn set_variables(
         }
     }
     Ok(())
+}
+
+/// Moves the value of the removed variable in a stored job to the variable that it outranked. An
+/// explicit value stays explicit, and an inherited one stays inherited.
+pub fn rename_stored_variable(start: &mut Start) -> serde_json::Result<()> {
+    let explicit = start.variables.remove(removed_variable::NAME);
+    if let Some(stored) = &mut start.environment
+        && stored.contains(removed_variable::NAME)
+    {
+        let mut inherited: BTreeMap<String, String> = serde_json::from_str(stored)?;
+        if let Some(value) = inherited.remove(removed_variable::NAME)
+            && !value.is_empty()
+            && explicit.is_none()
+        {
+            inherited.insert(URL_VARIABLE.into(), value);
+        }
+        *stored = serde_json::to_string(&inherited)?;
+    }
+    if let Some(value) = explicit.filter(|value| !value.is_empty()) {
+        start.variables.insert(URL_VARIABLE.into(), value);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The explicit and the inherited cluster of a job that has stored these values.
+    fn renamed(explicit: Option<&str>, inherited: &str) -> (Option<String>, String) {
+        let stored = serde_json::json!({removed_variable::NAME: inherited, URL_VARIABLE: "other"});
+        let explicit = explicit.map(|value| (removed_variable::NAME.to_owned(), value.to_owned()));
+        let mut start = Start {
+            environment: Some(stored.to_string()),
+            variables: explicit.into_iter().collect(),
+            ..Start::default()
+        };
+        rename_stored_variable(&mut start).unwrap();
+        assert_eq!(variable(&start, removed_variable::NAME).unwrap(), None);
+        let explicit = start.variables.remove(URL_VARIABLE);
+        (explicit, variable(&start, URL_VARIABLE).unwrap().unwrap())
+    }
+
+    #[test]
+    fn a_stored_job_keeps_its_cluster() {
+        assert_eq!(renamed(None, "lab"), (None, "lab".into()));
+        assert_eq!(renamed(None, ""), (None, "other".into()));
+        assert_eq!(renamed(Some(""), "lab"), (None, "other".into()));
+        assert_eq!(renamed(Some("far"), "lab").0.as_deref(), Some("far"));
+    }
 }

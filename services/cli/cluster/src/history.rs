@@ -8,6 +8,7 @@ use cli_console::TargetArgs;
 use dbos_cluster::history::{PROGRAM, command, without_target};
 use dbos_cluster::{ClusterSpec, Target};
 use dbos_operation::{Failure, Result};
+use dbos_text::removed_variable;
 
 #[derive(Args)]
 pub struct HistoryArgs {
@@ -34,10 +35,12 @@ pub fn run(args: HistoryArgs) -> Result<()> {
         target = Target::from_environment();
     }
     let is_default = target.local_name() == Some("default");
-    // Help needs no cluster. The other commands report that there is none.
-    let mut history = match is_default && ClusterSpec::load("default")?.is_none() {
-        true => without_target()?,
-        false => command(&target)?,
+    // Help needs no cluster. The other commands report why they have none.
+    let is_missing = is_default && ClusterSpec::load("default")?.is_none();
+    let mut history = if is_missing || removed_variable::stops_commands() {
+        without_target()?
+    } else {
+        command(&target)?
     };
     let error = history.args(words).exec();
     Err(Failure::new(format!("cannot run {PROGRAM}: {error}")))

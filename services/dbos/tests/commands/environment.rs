@@ -1,4 +1,4 @@
-//! Environment variables that change the defaults of a new cluster.
+//! Environment variables that change the defaults of a new cluster, or that stop a command.
 
 use kernel_db::node::NodeConfig;
 use testkit::Home;
@@ -41,5 +41,41 @@ fn an_invalid_variable_is_named_and_leaves_nothing() {
         assert_eq!(ended.status.code(), Some(2), "{stderr}");
         assert!(stderr.contains(&format!("{name} is {value:?}")), "{stderr}");
         assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0);
+    }
+}
+
+#[test]
+fn the_removed_variable_stops_commands_but_no_help_and_no_node() {
+    let home = Home::new();
+    let run = |args: &[&str]| {
+        let mut command = home.command(args);
+        command.env(
+            "DBOS_SLURM_TARGET",
+            "postgres://ann:hunter2@127.0.0.1:1/dbos",
+        );
+        command.output().unwrap()
+    };
+    for args in [
+        &UP[..],
+        &["down"],
+        &["sql", "--name=default", "-c", "SELECT 1"],
+    ] {
+        let ended = run(args);
+        let stderr = String::from_utf8_lossy(&ended.stderr);
+        assert_eq!(ended.status.code(), Some(2), "{stderr}");
+        assert!(stderr.contains("unset DBOS_SLURM_TARGET"), "{stderr}");
+        assert!(!stderr.contains("hunter2"), "{stderr}");
+    }
+    home.dbos(&UP);
+    let config = home.path().join("dbos/default/node-1/config.toml");
+    for args in [
+        &["--help"][..],
+        &["--version"],
+        &["sql", "--help"],
+        &["completions", "bash"],
+        &["node", "--check", "--config", config.to_str().unwrap()],
+    ] {
+        let ended = run(args);
+        assert!(ended.status.success(), "{args:?}: {ended:?}");
     }
 }

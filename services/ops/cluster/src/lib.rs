@@ -58,7 +58,7 @@ use dbos_operation::{Failure, code_of};
 pub use environment::{DATA_HOME_VARIABLE, TICK_VARIABLE, data_home, home};
 pub use home::{ClusterSpec, NEW_NODE, check_name};
 pub use lock::Lock;
-pub use target::{SLURM_VARIABLE, Target};
+pub use target::{Target, URL_VARIABLE, refuse_removed_variable};
 
 /// An error of a node or of its configuration, with its SQLSTATE and its hint.
 pub fn node_failure(error: kernel_api::Error) -> Failure {

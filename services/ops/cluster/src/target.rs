@@ -2,20 +2,30 @@
 
 use dbos_client::{Login, without_password};
 use dbos_operation::{Failure, Result, Servers};
+use dbos_text::removed_variable;
 
 use crate::home::ClusterSpec;
 
 /// The variable that `dbos slurm env` sets.
-pub const SLURM_VARIABLE: &str = "DBOS_SLURM_TARGET";
+pub const URL_VARIABLE: &str = "DBOS_CLUSTER_URL";
 
 /// Each holds a connection string or the name of a local cluster. The first that is set decides.
 /// The Python package has the same list in `discovery.py`.
 const VARIABLES: [&str; 4] = [
     "DBOS_TASK_URL",
-    SLURM_VARIABLE,
-    "DBOS_CLUSTER_URL",
+    // For the few processes that it does not stop, such as tasks and `dbos slurm env`.
+    removed_variable::NAME,
+    URL_VARIABLE,
     "DBOS_TASK_CLUSTER",
 ];
+
+/// Fails while the environment names a cluster in a variable that has been removed.
+pub fn refuse_removed_variable() -> Result<()> {
+    if removed_variable::stops_commands() {
+        return Err(Failure::usage(removed_variable::MESSAGE).hint(removed_variable::HINT));
+    }
+    Ok(())
+}
 
 /// At most one field is set. With neither, it is the local cluster `default`.
 #[derive(Clone, Debug, Default)]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Self
 import psycopg
 
 from .branches import Branches, Snapshots
-from .discovery import default_conninfo, joined, local_conninfo
+from .discovery import default_conninfo, joined, local_conninfo, refuse_removed_variable
 from .executor import Executor
 from .jobs import Jobs
 from .messages import Queue, Subscription, Topic
@@ -90,6 +90,7 @@ def connect(
 
     Without either, it finds the cluster as the command `dbos` does. Jobs go to `pool`.
     """
+    refuse_removed_variable()
     if target is None:
         target = default_conninfo() if name is None else local_conninfo(name)
     elif name is not None:

@@ -11,10 +11,22 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from .errors import Error
 
 LOGIN_VARIABLE = "DBOS_TASK_URL"
-SLURM_VARIABLE = "DBOS_SLURM_TARGET"
+REMOVED_VARIABLE = "DBOS_SLURM_TARGET"
 URL_VARIABLE = "DBOS_CLUSTER_URL"
 # Each holds a connection string or the name of a local cluster, as in cluster/src/target.rs.
-VARIABLES = (LOGIN_VARIABLE, SLURM_VARIABLE, URL_VARIABLE, "DBOS_TASK_CLUSTER")
+VARIABLES = (LOGIN_VARIABLE, REMOVED_VARIABLE, URL_VARIABLE, "DBOS_TASK_CLUSTER")
+# Tasks and background processes follow the removed variable, as in text/src/removed_variable.rs.
+UNATTENDED = ("DBOS_ATTEMPT", "DBOS_DAEMON")
+
+
+def refuse_removed_variable() -> None:
+    """A program that ignored the variable would reach another cluster unnoticed."""
+    if os.environ.get(REMOVED_VARIABLE) and not any(map(os.environ.get, UNATTENDED)):
+        raise Error(
+            f"{REMOVED_VARIABLE} is set, but {URL_VARIABLE} has replaced it; run "
+            f'`export {URL_VARIABLE}="${REMOVED_VARIABLE}"; unset {REMOVED_VARIABLE}`, '
+            "and rename the variable where you set it"
+        )
 
 
 def default_conninfo() -> str:

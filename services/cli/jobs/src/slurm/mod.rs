@@ -26,8 +26,9 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use cli_console::exit::{self, BROKEN_PIPE, tell};
 use cli_console::{TargetArgs, block_on};
-use dbos_cluster::{DATA_HOME_VARIABLE, SLURM_VARIABLE, data_home};
+use dbos_cluster::{DATA_HOME_VARIABLE, URL_VARIABLE, data_home, refuse_removed_variable};
 use dbos_operation::{Failure, Result, program};
+use dbos_text::removed_variable;
 use scheduler::jobs::slurm::{COMMANDS, folder};
 use scheduler::jobs::spec::sbatch::{MALFORMED, SBATCH, SRUN};
 
@@ -70,11 +71,14 @@ fn print_environment(target: &TargetArgs, json: bool) -> Result<()> {
         .as_deref()
         .or(target.local_name())
         .unwrap_or_default();
-    let mut variables = BTreeMap::from([(SLURM_VARIABLE, value.to_owned())]);
+    let mut variables = BTreeMap::from([(URL_VARIABLE, value.to_owned())]);
     if target.url.is_none() && variable("XDG_DATA_HOME").is_some() {
         variables.insert(DATA_HOME_VARIABLE, data_home()?.display().to_string());
     }
     if json {
+        if removed_variable::is_set() {
+            variables.insert(removed_variable::NAME, String::new());
+        }
         println!(
             "{}",
             serde_json::json!({"folder": folder, "variables": variables})
@@ -85,6 +89,9 @@ fn print_environment(target: &TargetArgs, json: bool) -> Result<()> {
     println!("export PATH={}:\"$PATH\"", quoted(&folder)?);
     for (name, value) in &variables {
         println!("export {name}={}", quoted(value)?);
+    }
+    if removed_variable::is_set() {
+        println!("unset {}", removed_variable::NAME);
     }
     Ok(())
 }
@@ -145,6 +152,7 @@ async fn dispatch(name: &str, arguments: &[OsString]) -> Result<u8> {
             .for_each(|option| println!("  --{option}"));
         return Ok(0);
     }
+    refuse_removed_variable()?;
     match name {
         "sacct" => sacct::run(&options).await?,
         "sacctmgr" | "sshare" => sacct::manage(&options)?,

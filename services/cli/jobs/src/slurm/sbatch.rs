@@ -1,7 +1,7 @@
 //! `sbatch`. The command line overrides the `SBATCH_` variables, which override the script.
 
 use cli_console::exit::tell;
-use dbos_cluster::SLURM_VARIABLE;
+use dbos_cluster::URL_VARIABLE;
 use dbos_operation::{Failure, Result};
 use scheduler::jobs::spec::sbatch::{BatchScript, Options, Partition, SBATCH, hostlist, job_of};
 use scheduler::jobs::spec::{Environment, Grants, JobSpec};
@@ -178,11 +178,11 @@ fn job_on(cluster: &Cluster, options: &Options, script: Option<&BatchScript>) ->
     }
     task.sandbox = variable("DBOS_SANDBOX").map(|_| Grants::default());
     // Others may read the job, and under the access rules its tasks have a login of their own.
-    if let Some(url) = variable(SLURM_VARIABLE).filter(|value| value.contains([':', '='])) {
+    if let Some(url) = variable(URL_VARIABLE).filter(|value| value.contains([':', '='])) {
         let url = dbos_client::without_password(&url);
-        task.env.insert(SLURM_VARIABLE.to_owned(), url);
+        task.env.entry(URL_VARIABLE.to_owned()).or_insert(url);
         if let Environment::Given(inherited) = &mut spec.environment {
-            inherited.remove(SLURM_VARIABLE);
+            inherited.remove(URL_VARIABLE);
         }
     }
     Ok((cluster.jobs(partition.pool), spec))

@@ -25,6 +25,20 @@ fn dbos_forwards_to_the_selected_cluster() {
 }
 
 #[test]
+fn the_removed_variable_stops_a_command_but_not_the_help() {
+    let home = testkit::Home::new();
+    let run = |args: &[&str]| {
+        let mut command = home.command(args);
+        command.env("DBOS_SLURM_TARGET", "lab").output().unwrap()
+    };
+    assert!(run(&["history", "--help"]).status.success());
+    let refused = run(&["history", "sql", "-c", "SELECT 1"]);
+    assert_eq!(refused.status.code(), Some(2));
+    let stderr = String::from_utf8(refused.stderr).unwrap();
+    assert_contains(&stderr, "unset DBOS_SLURM_TARGET");
+}
+
+#[test]
 fn the_formats_are_those_of_dbos_sql() {
     let fixture = with_tables();
     let all = "SELECT * FROM sample ORDER BY id";

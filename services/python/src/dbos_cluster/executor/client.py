@@ -18,7 +18,7 @@ from typing import ParamSpec, TypeVar
 
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from ..discovery import SLURM_VARIABLE, URL_VARIABLE
+from ..discovery import URL_VARIABLE
 from ..errors import Error, TooLarge
 from ..jobs import UNFINISHED, Job, Jobs
 from ..session import Row
@@ -238,8 +238,6 @@ def _submit(jobs: Jobs, python: str | None, settings: Row, spec: Row) -> Job:
     # The job's row must not hold the submitter's password.
     address = conninfo_to_dict(jobs.session.conninfo)
     url = make_conninfo("", **{k: v for k, v in address.items() if not k.endswith("password")})
-    # An inherited SLURM_VARIABLE would outrank the URL.
-    env = {SLURM_VARIABLE: "", URL_VARIABLE: url}
-    env |= {**(spec.get("env") or {}), SETTINGS_VARIABLE: json.dumps(settings)}
+    env = {URL_VARIABLE: url, **(spec.get("env") or {}), SETTINGS_VARIABLE: json.dumps(settings)}
     command = [python or sys.executable, "-u", "-m", "dbos_cluster.executor.task"]
     return jobs.submit(command, **{"name": "python", "retries": 3, **spec, "env": env})
