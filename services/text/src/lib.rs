@@ -1,6 +1,7 @@
 //! How `dbos` and `dbos-history` read what users type, and how they write users' text for
 //! terminals, spreadsheets and JSON readers.
 
+pub mod decode;
 pub mod escape;
 pub mod removed_variable;
 pub mod times;

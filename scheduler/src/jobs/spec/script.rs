@@ -16,6 +16,7 @@ use crate::runner::script_text;
 
 /// A file whose first bytes have a NUL is no script, unless it starts as one.
 const HEAD_BYTES: u64 = 256;
+/// The last two have no byte-order mark. They are listed so that the decoder reports that.
 const UTF16_STARTS: [&[u8]; 4] = [b"\xFF\xFE#\0", b"\xFE\xFF\0#", b"#\0!\0", b"\0#\0!"];
 
 pub struct Script {

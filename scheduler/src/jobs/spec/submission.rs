@@ -181,7 +181,8 @@ pub fn with_user(pattern: &str) -> String {
     parts.collect::<Vec<_>>().join("%%")
 }
 
-/// Reads a text file that a user has saved: UTF-8 or UTF-16, with any line ends.
+/// Reads a text file that a user has saved: UTF-8, or UTF-16 with a byte-order mark, with any
+/// line ends.
 pub fn read_text(path: &Path, bytes_max: u64) -> Result<String> {
     let mut bytes = Vec::new();
     let read = match path.to_str() {

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use chrono::format::StrftimeItems;
 use clap::{Args, ValueEnum};
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
-use encoding_rs::Encoding;
+use dbos_text::decode::Encoding;
 use serde::{Deserialize, Serialize};
 
 use super::excerpt;

@@ -5,12 +5,13 @@ use std::io::{IsTerminal, Read};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
+use dbos_text::decode;
 use futures::TryStreamExt;
 
 use super::settings::PURPOSE;
 use super::{Limits, Query, SCRIPT_BYTES_MAX, Session, Statement, parse};
 use crate::cli::{Global, until_signal};
-use crate::error::SqlError;
+use crate::error::{SqlError, SqlState};
 use crate::output::{Format, Printer, with_progress};
 
 #[derive(clap::Args)]
@@ -114,9 +115,12 @@ fn read(source: impl Read) -> Result<String> {
     source
         .take(3 * SCRIPT_BYTES_MAX as u64)
         .read_to_end(&mut bytes)?;
-    let (text, _, is_damaged) = encoding_rs::UTF_8.decode(&bytes);
-    if text.len() <= SCRIPT_BYTES_MAX && (is_damaged || text.contains('\0')) {
-        bail!("the script is neither UTF-8, nor UTF-16 with a byte-order mark");
+    let mut text = String::new();
+    if let Err(error) = decode::whole(&bytes, &mut text)
+        && text.len() <= SCRIPT_BYTES_MAX
+    {
+        let refusal = SqlError::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, error.to_string());
+        return Err(refusal.hint(error.hint()).into());
     }
-    Ok(text.into_owned())
+    Ok(text)
 }

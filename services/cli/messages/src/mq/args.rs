@@ -295,7 +295,7 @@ pub struct MessageArgs {
 pub struct BatchArgs {
     #[command(flatten)]
     pub message: MessageArgs,
-    /// Send each line as a message, without its line end; empty lines are skipped
+    /// Send each line of text as a message, without its line end; empty lines are skipped
     #[arg(long)]
     pub lines: bool,
     /// Drop the message if a recent one had this key; with --lines, the Nth message has KEY:N

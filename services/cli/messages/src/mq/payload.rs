@@ -7,6 +7,7 @@ use std::path::Path;
 
 use cli_console::exit::tell;
 use dbos_operation::{Failure, Result};
+use dbos_text::decode::{Decoder, UTF_8};
 use ipc::mq::PAYLOAD_BYTES_MAX;
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -48,31 +49,20 @@ fn unreadable(error: io::Error) -> Failure {
     Failure::new(format!("cannot read the payload: {error}"))
 }
 
-/// Splits a source at LF, CRLF or CR, and skips empty lines. A byte-order mark is dropped, and after
-/// that of UTF-16 the text is converted to UTF-8. Other bytes stay as they are.
+/// Splits text at LF, CRLF or CR into lines of UTF-8, and skips empty lines.
 pub struct Lines {
     source: Source,
-    encoding: Option<Encoding>,
-    /// Bytes that were read, but not decoded yet.
-    undecoded: Vec<u8>,
+    decoder: Decoder,
     line: Vec<u8>,
     is_over: bool,
 }
 
-#[derive(Clone, Copy)]
-enum Encoding {
-    Bytes,
-    Utf16(fn([u8; 2]) -> u16),
-}
-
 impl Lines {
     pub fn new(source: Source) -> Self {
-        let (undecoded, line) = Default::default();
         Self {
             source,
-            encoding: None,
-            undecoded,
-            line,
+            decoder: Decoder::new(UTF_8),
+            line: Vec::new(),
             is_over: false,
         }
     }
@@ -85,11 +75,14 @@ impl Lines {
         }
         let mut chunk = vec![0; CHUNK_BYTES];
         let length = self.source.read(&mut chunk).map_err(unreadable)?;
-        self.undecoded.extend_from_slice(&chunk[..length]);
         self.is_over = length == 0;
+        let mut text = String::new();
+        self.decoder
+            .push(&chunk[..length], self.is_over, &mut text)
+            .map_err(|error| Failure::new(&error).hint(error.hint()))?;
         let mut lines = Vec::new();
         let end = self.is_over.then_some(b'\n');
-        for byte in self.decode()?.into_iter().chain(end) {
+        for byte in text.bytes().chain(end) {
             match byte {
                 b'\n' | b'\r' if self.line.is_empty() => {}
                 b'\n' | b'\r' => lines.push(std::mem::take(&mut self.line)),
@@ -102,34 +95,6 @@ impl Lines {
             }
         }
         Ok(Some(lines))
-    }
-
-    fn decode(&mut self) -> Result<Vec<u8>> {
-        let (mark, encoding) = match (self.encoding, &self.undecoded[..]) {
-            (Some(encoding), _) => (0, encoding),
-            (None, [0xEF] | [0xEF, 0xBB] | [0xFE] | [0xFF]) if !self.is_over => {
-                return Ok(Vec::new());
-            }
-            (None, [0xEF, 0xBB, 0xBF, ..]) => (3, Encoding::Bytes),
-            (None, [0xFF, 0xFE, ..]) => (2, Encoding::Utf16(u16::from_le_bytes)),
-            (None, [0xFE, 0xFF, ..]) => (2, Encoding::Utf16(u16::from_be_bytes)),
-            (None, _) => (0, Encoding::Bytes),
-        };
-        self.encoding = Some(encoding);
-        self.undecoded.drain(..mark);
-        let Encoding::Utf16(unit) = encoding else {
-            return Ok(std::mem::take(&mut self.undecoded));
-        };
-        let pairs = self.undecoded.chunks_exact(2);
-        let mut units: Vec<u16> = pairs.map(|pair| unit([pair[0], pair[1]])).collect();
-        units.pop_if(|last| (0xD800..0xDC00).contains(last));
-        self.undecoded.drain(..units.len() * 2);
-        match String::from_utf16(&units) {
-            Ok(text) if !self.is_over || self.undecoded.is_empty() => Ok(text.into_bytes()),
-            _ => Err(Failure::new(
-                "the input starts as UTF-16, but is not valid UTF-16",
-            )),
-        }
     }
 }
 
@@ -172,14 +137,20 @@ mod tests {
     }
 
     #[test]
-    fn an_endless_line_and_broken_utf16_are_refused() {
+    fn an_endless_line_and_invalid_text_are_refused() {
         assert!(
             split(Box::new(io::repeat(b'x')))
                 .unwrap_err()
                 .message
                 .contains("limit")
         );
-        let cut = Cursor::new(vec![0xFF, 0xFE, b'a']);
-        assert!(split(Box::new(cut)).unwrap_err().message.contains("UTF-16"));
+        for (input, cause) in [
+            (&b"\xff\xfea"[..], "not valid UTF-16"),
+            (b"a\0\n\0b\0\n\0", "NUL"),
+            (b"caf\xe9\n", "not valid UTF-8"),
+        ] {
+            let message = split(Box::new(Cursor::new(input))).unwrap_err().message;
+            assert!(message.contains(cause), "{message}");
+        }
     }
 }

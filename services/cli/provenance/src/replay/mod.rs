@@ -6,7 +6,7 @@ mod print;
 use std::path::Path;
 
 use cli_console::output::{ColumnType, Rows, late_spinner};
-use dbos_operation::{Failure, Result, db};
+use dbos_operation::{Failure, Result, db, source};
 use tokio_postgres::Client;
 use tokio_postgres::types::ToSql;
 
@@ -62,8 +62,8 @@ pub async fn run(args: ReplayArgs) -> Result<()> {
 }
 
 fn read_script(path: &Path) -> Result<String> {
-    let text = std::fs::read_to_string(path).map_err(|error| Failure::of_file(path, &error))?;
-    Ok(text.trim_start_matches('\u{feff}').to_string())
+    let bytes = std::fs::read(path).map_err(|error| Failure::of_file(path, &error))?;
+    Ok(source::decode(&bytes, Some(path.display().to_string()))?.text)
 }
 
 /// All parameters and columns are text.

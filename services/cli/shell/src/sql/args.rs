@@ -13,7 +13,7 @@ pub struct SqlArgs {
     #[arg(short = 'c', long, value_name = "SQL", allow_hyphen_values = true,
           value_parser = OsStringValueParser::new().try_map(statements))]
     pub command: Option<OsString>,
-    /// Run the script in this file (UTF-8 or UTF-16); - is standard input
+    /// Run the script in this file (UTF-8, or UTF-16 with a byte-order mark); - is standard input
     ///
     /// It is an error if the script ends inside a transaction.
     #[arg(short = 'f', long, conflicts_with = "command")]

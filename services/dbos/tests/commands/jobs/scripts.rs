@@ -96,6 +96,9 @@ fn any_encoding_and_line_end_works(site: &Site) {
         fs::write(site.path("b.sh"), &saved).unwrap();
         assert_eq!(site.ok("run ./b.sh"), "2\n", "{saved:?}");
     }
+    let unmarked = Vec::from_iter(script.encode_utf16().flat_map(u16::to_le_bytes));
+    fs::write(site.path("b.sh"), unmarked).unwrap();
+    site.assert_fails("job submit ./b.sh", 1, "UTF-16 needs a byte-order mark");
     for directive in ["", "#SBATCH -J a\n"] {
         let head = format!("#!/bin/sh\n{directive}");
         let latin1 = [head.as_bytes(), b"# caf\xe9\nprintf '\xe9 \xc3\xa9'\n"].concat();

@@ -1,7 +1,7 @@
 //! Decodes a file into numbered lines. A line ends with LF, CRLF or CR.
 
 use anyhow::Result;
-use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use dbos_text::decode::{DecodeError, Decoder, UTF_8};
 
 use crate::file_tables::description::Options;
 use crate::file_tables::source::{File, PIECE_BYTES};
@@ -36,8 +36,8 @@ pub struct Lines<'a> {
     /// Where the next line starts in `decoded`.
     start: usize,
     number: u64,
-    /// The invalid bytes that follow `decoded`.
-    malformed: Option<String>,
+    /// Why the bytes that follow `decoded` are not text.
+    invalid: Option<DecodeError>,
 }
 
 impl<'a> Lines<'a> {
@@ -49,44 +49,26 @@ impl<'a> Lines<'a> {
                 "save CSV and JSON Lines as plain text in UTF-8; Parquet needs --format parquet",
             ));
         }
-        let encoding = options
-            .encoding()?
-            .unwrap_or_else(|| unmarked_encoding(&head));
+        let encoding = options.encoding()?.unwrap_or(UTF_8);
         let mut lines = Self {
             file,
             offset: 0,
             // A byte-order mark overrides the encoding.
-            decoder: encoding.new_decoder(),
+            decoder: Decoder::new(encoding),
             decoded: String::new(),
             start: 0,
             number: 0,
-            malformed: None,
+            invalid: None,
         };
         lines.decode(&head);
         Ok(lines)
     }
 
-    fn decode(&mut self, mut piece: &[u8]) {
+    fn decode(&mut self, piece: &[u8]) {
         self.decoded.drain(..std::mem::take(&mut self.start));
         self.offset += piece.len() as u64;
         let is_last = self.offset == self.file.size;
-        loop {
-            self.decoded.reserve(piece.len() + 16);
-            match self.decoder.decode_to_string_without_replacement(
-                piece,
-                &mut self.decoded,
-                is_last,
-            ) {
-                (DecoderResult::InputEmpty, _) => return,
-                (DecoderResult::OutputFull, read) => piece = &piece[read..],
-                (DecoderResult::Malformed(length, after), read) => {
-                    let end = read.saturating_sub(after.into());
-                    let bytes = &piece[end.saturating_sub(length.into())..end];
-                    self.malformed = Some(bytes.escape_ascii().to_string());
-                    return;
-                }
-            }
-        }
+        self.invalid = self.decoder.push(piece, is_last, &mut self.decoded).err();
     }
 
     fn read(&mut self) -> Result<Option<Line>> {
@@ -100,19 +82,15 @@ impl<'a> Lines<'a> {
                     "line {number} has more than {RECORD_BYTES_MAX} bytes"
                 )));
             }
-            let has_more = self.malformed.is_none() && self.offset < self.file.size;
+            let has_more = self.invalid.is_none() && self.offset < self.file.size;
             // A CR at the end of a piece may be the first half of a CRLF.
             if has_more && matches!(after, "" | "\r") {
                 let piece = self.file.read(self.offset, PIECE_BYTES)?;
                 self.decode(&piece);
                 continue;
             }
-            if let (Some(bytes), None) = (&self.malformed, end) {
-                let (encoding, text) = (self.decoder.encoding().name(), excerpt(text));
-                return Err(bad_file(
-                    format!("line {number}: {bytes} after {text} is not valid {encoding}"),
-                    "pass the file's encoding, such as --encoding windows-1252 for Western languages",
-                ));
+            if let (Some(error), None) = (&self.invalid, end) {
+                return Err(not_text(error, number, text));
             }
             if rest.is_empty() {
                 return Ok(None);
@@ -139,11 +117,21 @@ impl Iterator for Lines<'_> {
     }
 }
 
-/// UTF-16 shows in its zero bytes. The bytes of a file do not tell 8-bit encodings apart.
-fn unmarked_encoding(head: &[u8]) -> &'static Encoding {
-    match head {
-        [1..=255, 0, 1..=255, 0, ..] => UTF_16LE,
-        [0, 1..=255, 0, 1..=255, ..] => UTF_16BE,
-        _ => UTF_8,
+/// `before` is the valid start of the line.
+fn not_text(error: &DecodeError, number: u64, before: &str) -> anyhow::Error {
+    let before = excerpt(before);
+    match error {
+        DecodeError::Malformed { encoding, bytes } => bad_file(
+            format!(
+                "line {number}: {} after {before} is not valid {}",
+                bytes.escape_ascii(),
+                encoding.name()
+            ),
+            "pass the file's encoding, such as --encoding windows-1252 for Western languages",
+        ),
+        DecodeError::Nul => bad_file(
+            format!("line {number}: a NUL character follows {before}"),
+            "UTF-16 without a byte-order mark needs --encoding utf-16le or --encoding utf-16be",
+        ),
     }
 }

@@ -47,17 +47,19 @@ fn other_spellings_give_the_same_table() {
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
-    let big = CLEAN.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let files = Files::start();
-    for content in texts
-        .into_iter()
-        .map(String::into_bytes)
-        .chain([little, big])
-    {
+    for content in texts.into_iter().map(String::into_bytes).chain([little]) {
         println!("{}", content.escape_ascii());
         files.put("/t.csv", content);
         assert_clean(&files, "");
     }
+    let unmarked = Vec::from_iter(CLEAN.encode_utf16().flat_map(u16::to_be_bytes));
+    files.put("/t.csv", unmarked);
+    files.assert_refused(
+        &add("/t.csv", ""),
+        &["line 1: a NUL", "--encoding utf-16be"],
+    );
+    assert_clean(&files, "--encoding utf-16be");
     files.put("/t.csv", encoding_rs::WINDOWS_1252.encode(CLEAN).0);
     files.assert_refused(
         &add("/t.csv", ""),

@@ -87,6 +87,7 @@ fn writes_files_and_oversized_statements_are_refused() {
         ("SELECT 1 / 0".into(), "22012"),
         ("SELECT nothing".into(), "42703"),
         ("SELECT\n'open".into(), "Line: 2"),
+        ("S\0E\0".into(), "UTF-16 needs a byte-order mark"),
         ("-- nothing".into(), "no statement"),
         (chain(" ", 1 << 20), "54000"),
         (chain("+1", 24_000), "54001"),

@@ -8,7 +8,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use dbos_operation::{Failure, Result};
-use dbos_text::escape;
+use dbos_text::{decode, escape};
 use rusty_s3::Credentials;
 
 use super::directory::at;
@@ -128,14 +128,31 @@ pub(super) fn read_secret(path: &Path) -> Result<String> {
             .take(SECRET_FILE_BYTES_MAX)
             .read_to_end(&mut bytes),
     )?;
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
-        String::from_utf16_lossy(&units)
-    };
-    let text = match bytes[..] {
-        [0xff, 0xfe, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => wide(u16::from_be_bytes),
-        _ => String::from_utf8_lossy(&bytes).into_owned(),
-    };
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let mut text = String::new();
+    decode::whole(&bytes, &mut text).map_err(|error| {
+        let line = text.matches('\n').count() + 1;
+        Failure::usage(format!("{}, line {line}: {error}", escape::path(path))).hint(error.hint())
+    })?;
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_secret_is_refused_and_not_repeated() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |bytes: &[u8]| {
+            std::fs::write(file.path(), bytes).unwrap();
+            read_secret(file.path())
+        };
+        assert_eq!(read(b"\xff\xfek\0").unwrap(), "k");
+        assert!(read(b"k\0").unwrap_err().message.contains("NUL"));
+        let message = read(b"[default]\nhunter\xe9").unwrap_err().message;
+        assert!(
+            message.ends_with(", line 2: the text is not valid UTF-8"),
+            "{message}"
+        );
+    }
 }
