@@ -3,7 +3,7 @@
 //! At launch, a library recovers the pending workflows that carry its executor id. The scheduler
 //! never runs two processes under one instance name, so that name is a safe executor id.
 
-use dbos_client::Node;
+use dbos_client::{Node, url_encode};
 use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
@@ -35,14 +35,14 @@ pub struct Deployment {
 impl Deployment {
     /// Replicas log in as their worker does with `target`.
     pub fn new(target: &Config, pool: i32) -> Self {
-        let mut login = encode(target.get_user().unwrap_or("dbos").as_bytes());
+        let mut login = url_encode(target.get_user().unwrap_or("dbos").as_bytes());
         if let Some(password) = target.get_password() {
-            login = format!("{login}:{}", encode(password));
+            login = format!("{login}:{}", url_encode(password));
         }
         let host = match target.get_hosts().first() {
             Some(Host::Tcp(host)) if host.contains(':') => format!("[{host}]"),
             Some(Host::Tcp(host)) => host.clone(),
-            Some(Host::Unix(path)) => encode(path.as_os_str().as_encoded_bytes()),
+            Some(Host::Unix(path)) => url_encode(path.as_os_str().as_encoded_bytes()),
             None => "localhost".into(),
         };
         let port = target.get_ports().first().unwrap_or(&5432);
@@ -137,14 +137,6 @@ pub fn database_name(service: &str) -> String {
     }
     name.truncate(NAME_BYTES_MAX - DATABASE_SUFFIX.len());
     name + DATABASE_SUFFIX
-}
-
-fn encode(text: &[u8]) -> String {
-    let encode = |byte: &u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(byte) {
-        true => char::from(*byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.iter().map(encode).collect()
 }
 
 #[cfg(test)]

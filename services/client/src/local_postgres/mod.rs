@@ -209,8 +209,7 @@ impl LocalPostgres {
 
     /// As [`Self::url`], over the server's Unix socket.
     pub fn socket_url(&self) -> String {
-        let bytes = self.dir.as_os_str().as_encoded_bytes().iter();
-        let host: String = bytes.map(|byte| format!("%{byte:02X}")).collect();
+        let host = crate::url_encode(self.dir.as_os_str().as_encoded_bytes());
         format!("postgres://postgres@{host}:{}/postgres", self.port)
     }
 

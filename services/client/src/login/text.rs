@@ -2,6 +2,15 @@
 //!
 //! tokio-postgres parses what remains, and reports its mistakes.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+
+/// All but the unreserved characters of RFC 3986.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
 /// The connection string without the parameters named in `keys`, and those parameters in order.
 pub fn take_parameters(text: &str, keys: &[&str]) -> (String, Vec<(String, String)>) {
     let scheme = text.trim_start().split_once("://");
@@ -62,27 +71,12 @@ fn split_value(text: &str) -> (String, &str) {
 }
 
 fn decode(text: &str) -> String {
-    let (mut bytes, mut rest) = (Vec::new(), text.as_bytes());
-    while let [first, tail @ ..] = rest {
-        let digit = |index: usize| char::from(*tail.get(index)?).to_digit(16);
-        if let (b'%', Some(high), Some(low)) = (*first, digit(0), digit(1)) {
-            bytes.push((high * 16 + low) as u8);
-            rest = &tail[2..];
-        } else {
-            bytes.push(*first);
-            rest = tail;
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// Percent-encodes a user's name or a parameter's value for a URL.
 pub fn url_encode(text: impl AsRef<[u8]>) -> String {
-    let encode = |byte: &u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(byte) {
-        true => char::from(*byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.as_ref().iter().map(encode).collect()
+    percent_encode(text.as_ref(), ENCODED).to_string()
 }
 
 /// A connection string, or several separated by commas, without passwords. The text need not be
@@ -131,6 +125,12 @@ mod tests {
         ] {
             assert_eq!(without_password(text), expected);
         }
+    }
+
+    #[test]
+    fn unreserved_characters_and_stray_percent_signs_stay() {
+        assert_eq!(url_encode(b"a-._~/ \xff"), "a-._~%2F%20%FF");
+        assert_eq!(decode("%2f%zz+%4"), "/%zz+%4");
     }
 
     #[test]
