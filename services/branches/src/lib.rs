@@ -2,10 +2,13 @@
 //!
 //! The kernel knows no service. The schema `dbos_branch` tells it how each service's tables merge, and
 //! supplies the procedures that record messages in a branch (`sql/rules.sql`). This crate installs that
-//! schema, and has what the command line, the dashboard and the workers share.
+//! schema, and has what the command line, the dashboard and the workers share, such as the [`rebase`].
 
 mod conflicts;
+pub mod listing;
 mod private;
+pub mod rebase;
+pub mod sides;
 pub mod text;
 
 use std::time::Duration;

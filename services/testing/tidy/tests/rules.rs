@@ -393,13 +393,14 @@ fn the_command_line_and_its_libraries_need_no_node() {
 fn libraries_neither_parse_arguments_nor_print() {
     let (graph, sources) = (dependency_graph(&metadata()), rust_sources());
     for (library, folder) in [
-        ("operation", "services/operation/src/"),
-        ("cluster", "services/ops/cluster/src/"),
-        ("backup", "services/ops/backup/src/"),
-        ("worker", "services/ops/worker/src/"),
-        ("boot", "services/ops/boot/src/"),
+        ("dbos-operation", "services/operation/src/"),
+        ("dbos-cluster", "services/ops/cluster/src/"),
+        ("dbos-backup", "services/ops/backup/src/"),
+        ("dbos-worker", "services/ops/worker/src/"),
+        ("dbos-boot", "services/ops/boot/src/"),
+        ("branches", "services/branches/src/"),
     ] {
-        let reach = reachable(&graph, &format!("dbos-{library}"));
+        let reach = reachable(&graph, library);
         assert!(reach.contains("dbos-client"), "{library} is no library");
         assert!(!reach.contains("clap"), "{library} depends on clap");
         for source in sources.iter().filter(|own| own.path.starts_with(folder)) {

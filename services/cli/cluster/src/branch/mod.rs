@@ -3,19 +3,18 @@
 mod diff;
 mod merge;
 mod rebase;
-mod sides;
 
 use std::time::Duration;
 
 use branches::failure;
+use branches::listing::rows;
 use clap::{Args, Subcommand};
 use cli_console::output::{report, waiting};
 use cli_console::{TargetArgs, block_on, table};
-use dbos_operation::{Failure, Result, db, service};
+use dbos_operation::{Result, db, service};
 use dbos_text::times;
 use indicatif::HumanBytes;
-use serde_json::{Value, json};
-use tokio_postgres::Client;
+use serde_json::json;
 
 #[derive(Args)]
 pub struct BranchArgs {
@@ -122,7 +121,7 @@ pub async fn run(args: BranchArgs) -> Result<()> {
         }
         Command::Diff(wanted) => diff::run(client, &wanted, &args.target, as_json).await?,
         Command::Merge(wanted) => merge::run(client, &wanted, as_json).await?,
-        Command::Rebase(wanted) => rebase::run(client, &wanted, &args.target, as_json).await?,
+        Command::Rebase(wanted) => rebase::run(client, wanted, &args.target, as_json).await?,
         Command::Drop { branch } => {
             let text = "waiting for the branch's open transactions";
             waiting(text, branches::discard(client, &branch))
@@ -136,31 +135,4 @@ pub async fn run(args: BranchArgs) -> Result<()> {
         }
     }
     Ok(())
-}
-
-fn field<'r>(row: &'r Value, name: &str) -> &'r str {
-    row[name].as_str().unwrap_or_default()
-}
-
-/// True if what the user has typed is the qualified name, or that of a table in the schema `public`.
-fn names_table(typed: &str, qualified: &str) -> bool {
-    qualified == typed || qualified.strip_prefix("public.") == Some(typed)
-}
-
-/// False unless `top` is an absolute path.
-fn is_at_or_below(path: &str, top: &str) -> bool {
-    let rest = path.strip_prefix(top.trim_end_matches('/'));
-    top.starts_with('/') && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
-/// The rows of a query as JSON objects.
-async fn rows(client: &Client, query: &str, params: dbos_client::Params<'_>) -> Result<Vec<Value>> {
-    let sql = format!("SELECT row_to_json(r)::text FROM ({query}) r");
-    let found = waiting("reading", client.query(&sql, params))
-        .await
-        .map_err(failure)?;
-    found
-        .iter()
-        .map(|row| serde_json::from_str(row.get(0)).map_err(Failure::new))
-        .collect()
 }

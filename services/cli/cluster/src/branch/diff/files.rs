@@ -3,6 +3,8 @@
 
 use std::collections::HashMap;
 
+use branches::listing::{field, is_at_or_below};
+use branches::sides::{File, Side, Sides};
 use branches::text;
 use cli_console::TargetArgs;
 use cli_console::output::waiting;
@@ -12,8 +14,6 @@ use dbos_text::escape;
 use serde_json::{Value, json};
 
 use super::{Diff, attributes, print_detail};
-use crate::branch::sides::{File, Side, Sides};
-use crate::branch::{field, is_at_or_below};
 
 /// A user, and a path in the branch.
 type Place = (String, String);

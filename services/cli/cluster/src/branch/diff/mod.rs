@@ -3,6 +3,7 @@
 mod attributes;
 mod files;
 
+use branches::listing::{field, names_table, rows};
 use clap::Args;
 use cli_console::{TargetArgs, table};
 use console::Style;
@@ -12,8 +13,6 @@ use futures::TryStreamExt;
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 use tokio_postgres::types::ToSql;
-
-use super::{field, names_table, rows};
 
 const SHOWN_DEFAULT: usize = 20;
 const PAYLOAD_CHARS_SHOWN: usize = 200;

@@ -4,14 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use branches::Conflict;
 use dbfs::posix::{Inode, Volume};
 use dbos_operation::Result;
 use serde_json::json;
 
 use super::choices::{Choices, Take};
 use super::versions::{Attributes, Version, Versions, content, groups, is_unchanged};
-use crate::branch::sides::File;
+use crate::Conflict;
+use crate::sides::File;
 
 pub enum Action {
     Keep,
@@ -88,13 +88,11 @@ impl Plan {
         let groups = groups.iter().map(|group| group.iter().map(|at| &all[*at]));
         let groups: Vec<Vec<&Versions>> = groups.map(Iterator::collect).collect();
         for group in &groups {
-            let mut inodes = group.iter().flat_map(|versions| versions.inodes());
+            let has_only_directories = group
+                .iter()
+                .all(|versions| versions.inodes().all(Inode::is_directory));
             // The entries of a directory decide whether it stays.
-            let size = if inodes.all(Inode::is_directory) {
-                1
-            } else {
-                group.len()
-            };
+            let size = if has_only_directories { 1 } else { group.len() };
             for part in group.chunks(size) {
                 plan.decide(&base, part, choices).await?;
             }

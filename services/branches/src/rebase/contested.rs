@@ -11,7 +11,7 @@ use dbos_operation::{Failure, Result};
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 
-use crate::branch::field;
+use crate::listing::field;
 
 /// A directory that keeps its inode is not restructured.
 const ENTRIES: &str = "SELECT (r ->> 'home')::int8, r ->> 'user_name', r ->> 'parent', r ->> 'name', \

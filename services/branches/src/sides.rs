@@ -2,18 +2,33 @@
 
 use std::collections::HashMap;
 
-use branches::{failure, text};
-use cli_console::TargetArgs;
 use dbfs::FileSystem;
 use dbfs::posix::{Inode, Volume};
-use dbos_operation::{Result, service};
+use dbos_operation::{Failure, Result, Servers, service};
 use tokio_postgres::Client;
 
-/// The same target, in a branch.
-pub fn inside(target: &TargetArgs, branch: &str) -> TargetArgs {
-    let mut inside = target.clone();
-    inside.branch = Some(branch.to_owned());
-    inside
+use crate::{failure, text};
+
+/// The trunk's servers, in a branch.
+pub(crate) struct InBranch<'a> {
+    trunk: &'a dyn Servers,
+    branch: &'a str,
+}
+
+impl<'a> InBranch<'a> {
+    pub fn new(trunk: &'a dyn Servers, branch: &'a str) -> Self {
+        Self { trunk, branch }
+    }
+}
+
+impl Servers for InBranch<'_> {
+    fn urls(&self) -> Result<Vec<String>> {
+        Ok(service::servers(&self.trunk.urls()?)?.urls_in_branch(self.branch))
+    }
+
+    fn unanswered(&self, failure: Failure) -> Failure {
+        self.trunk.unanswered(failure)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -31,11 +46,11 @@ pub struct Sides {
 }
 
 impl Sides {
-    pub async fn open(client: &Client, target: &TargetArgs, branch: &str) -> Result<Self> {
-        let (stamp, _) = branches::locate(client, branch).await.map_err(failure)?;
+    pub async fn open(client: &Client, servers: &dyn Servers, branch: &str) -> Result<Self> {
+        let (stamp, _) = crate::locate(client, branch).await.map_err(failure)?;
         Ok(Self {
-            trunk: FileSystem::new(service::client(target).await?),
-            branch: FileSystem::new(service::client(&inside(target, branch)).await?),
+            trunk: FileSystem::new(service::client(servers).await?),
+            branch: FileSystem::new(service::client(&InBranch::new(servers, branch)).await?),
             stamp,
             trees: HashMap::new(),
         })

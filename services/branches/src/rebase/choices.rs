@@ -6,8 +6,8 @@ use dbos_operation::{Failure, Result};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::RebaseArgs;
-use crate::branch::{field, is_at_or_below, names_table};
+use super::Request;
+use crate::listing::{field, is_at_or_below, names_table};
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -26,14 +26,14 @@ pub struct Choices {
 
 impl Choices {
     /// `conflicts` are rows of `dbos_branch.conflicts`. A path or a table without any is a mistake.
-    pub fn new(args: &RebaseArgs, conflicts: &[Value]) -> Result<Self> {
+    pub fn new(request: &Request, conflicts: &[Value]) -> Result<Self> {
         let mut choices = Self {
-            combines: args.combine,
+            combines: request.combine,
             ..Self::default()
         };
         for (take, selectors) in [
-            (Take::Branch, &args.take_branch),
-            (Take::Trunk, &args.take_trunk),
+            (Take::Branch, &request.take_branch),
+            (Take::Trunk, &request.take_trunk),
         ] {
             for selector in selectors {
                 if choices
