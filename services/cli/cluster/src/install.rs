@@ -147,8 +147,11 @@ async fn install_and_report(args: &InstallArgs) -> Result<()> {
     Ok(())
 }
 
-/// An ordinary role that asks for more than a user gets the server's refusal.
+/// An ordinary role may not change the services, and nobody may in a branch. A command that asks
+/// for more than a user gets the server's refusal.
 async fn creates_only_a_user(client: &Client, args: &InstallArgs) -> Result<bool> {
-    let asks_for_more = args.access_rules || args.restore_procedures;
-    Ok(args.user.is_some() && !asks_for_more && install::is_restricted(client).await?)
+    if args.user.is_none() || args.access_rules || args.restore_procedures {
+        return Ok(false);
+    }
+    Ok(args.target.branch.is_some() || install::is_restricted(client).await?)
 }

@@ -68,7 +68,7 @@ fn an_administrator_creates_any_user_and_a_role_only_its_own() {
     }
 
     run(&home, "branch create trial");
-    run(&home, "install --only files --user dave --branch trial");
+    run(&home, "install --user dave --branch trial");
     run(&home, "fs ls --user dave --branch trial");
     assert_eq!(home.output(&["fs", "ls", "--user", "dave"]).code, Some(4));
 }
