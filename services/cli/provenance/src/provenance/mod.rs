@@ -25,6 +25,7 @@ pub struct ProvenanceArgs {
 #[derive(Subcommand)]
 enum ProvenanceCommand {
     /// Create or update the schema provenance; `dbos up` and `dbos install` do this too
+    #[command(hide = true)]
     Install,
     /// Record the writes of a table, or also its reads
     Enable(capture::EnableArgs),
@@ -38,6 +39,7 @@ enum ProvenanceCommand {
     /// Print the events of this database, as a change feed
     Events(events::EventsArgs),
     /// Forget a consumer of the change feed, so that it holds no events back
+    #[command(name = "rm-consumer", visible_alias = "drop-consumer")]
     DropConsumer {
         /// The name that `events --consumer` was given
         consumer: String,
