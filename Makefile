@@ -89,6 +89,9 @@ HISTORY_TEST = mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../$(TEST_PROFILE
 PACKAGED = $(if $(NO_HISTORY),build,history)
 # Announces a step that may take minutes.
 STEP = @printf '\n== %s\n' >&2
+# As STEP, and it also runs the step's command and records its time.
+TIMES = $(CARGO_TARGET_DIR)/test-times
+TIMED = scripts/build/step.sh "$(TIMES)"
 # With another CARGO_TARGET_DIR, the binary of profile $1 still appears in target/$1.
 LINK_BINARY = [ "$(CARGO_TARGET_DIR)" = "$(CURDIR)/target" ] || \
   { mkdir -p target/$1 && ln -sf "$(CARGO_TARGET_DIR)/$1/dbos" target/$1/dbos; }
@@ -208,18 +211,14 @@ quick: quick-build
 # The history service and the simulator are built while the other tests run, and are linted here.
 test: setup-history setup-test setup-nextest $(if $(filter ci,$(TEST_PROFILE)),any-rocksdb,rocksdb)
 	@$(TOOLCHAIN) . clippy
-	$(STEP) 'Compiling the tests (1 of 5)'
-	$(BUILD_TESTS)
-	$(STEP) 'Running the tests of the workspace (2 of 5)'
-	scripts/build/overlap.sh '$(HISTORY_CARGO_TEST) --no-run; $(BUILD_TESTS) $(SIMULATOR)' env $(RUN_TESTS)
-	$(STEP) 'Testing the history service (3 of 5)'
-	$(NO_WARNINGS) $(HISTORY_CARGO_TEST) --no-run
-	$(HISTORY_TEST)
-	$(STEP) 'Testing the Python package (4 of 5)'
-	$(PYTHON_TEST) -m 'not long'
-	$(STEP) 'Running the simulator (5 of 5)'
-	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
-	$(RUN_TESTS) $(SIMULATOR)
+	@rm -rf "$(TIMES)"
+	@$(TIMED) 'Compiling the tests (1 of 5)' '$(BUILD_TESTS)'
+	@$(TIMED) 'Running the tests of the workspace (2 of 5)' \
+	  'scripts/build/overlap.sh '\''$(HISTORY_CARGO_TEST) --no-run; $(BUILD_TESTS) $(SIMULATOR)'\'' env $(RUN_TESTS)'
+	@$(TIMED) 'Testing the history service (3 of 5)' '$(NO_WARNINGS) $(HISTORY_CARGO_TEST) --no-run && $(HISTORY_TEST)'
+	@$(TIMED) 'Testing the Python package (4 of 5)' '$(PYTHON_TEST) -m "not long" --junitxml "$(TIMES)/python.xml"'
+	@$(TIMED) 'Running the simulator (5 of 5)' '$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR) && $(RUN_TESTS) $(SIMULATOR)'
+	@scripts/build/test-times.py "$(TIMES)"
 
 LONG_PARTS = lint quick release simulator torture kernel clients applications transact mount services slurm spark upgrade boot report
 PARTS ?= $(LONG_PARTS)
@@ -341,9 +340,9 @@ check: setup-history setup-check any-rocksdb
 	$(STEP) 'Checking formats, scripts, Python and JavaScript'
 	$(CARGO) fmt --all --check
 	shellcheck --severity=warning .ci/run scripts/*/*.sh scripts/package/debian/* services/dbos/tests/commands/boot/*.sh scheduler/examples/*.sh
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples scheduler/examples scheduler/tests/spark
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples scheduler/examples scheduler/tests/spark
-	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/*.py ipc/examples scheduler/examples scheduler/tests/spark
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/*.py ipc/examples scheduler/examples scheduler/tests/spark
+	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/*.py ipc/examples
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy-spark" scheduler/examples scheduler/tests/spark
 	cd services/python && "$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy-package" src benchmark.py
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/applications kernel-db/tests/clients/eslint services/workflows services/dashboard
