@@ -50,8 +50,13 @@ if [[ $release_dir && ! $has_other_linker && $HOSTTYPE == x86_64 && -x $lld ]]; 
   # With counters, rustc keeps unused sections. Those of RocksDB refer to parts that are not built.
   [[ ! ${PGO_FLAG-} ]] || flags+=(-C "link-arg=-Wl,--gc-sections,-z,nostart-stop-gc")
 fi
-# A prebuilt RocksDB is a shared library outside the loader's path (scripts/build/with-rocksdb.sh).
-if [[ ${ROCKSDB_LIB_DIR-} && ! ${ROCKSDB_STATIC-} ]]; then
-  flags+=(-C "link-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR")
+# Tests run thousands of short commands. A fixed address spares each one 360,000 relocations.
+if [[ $is_ci_profile && ${CARGO_BIN_NAME-} == dbos ]]; then
+  flags+=(-C relocation-model=static)
+fi
+# A prebuilt RocksDB needs shared libraries outside the loader's path (with-rocksdb.sh).
+if [[ ${ROCKSDB_PREBUILT-} ]]; then
+  flags+=(-C "link-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR,-L,$ROCKSDB_LIB_DIR,--as-needed")
+  flags+=(-C "link-arg=-Wl,-lgflags,-lsnappy,-l:libz.so.1,-llz4,-l:libzstd.so.1")
 fi
 exec "$@" "${flags[@]}"

@@ -3,7 +3,8 @@
 # conda-forge's build if micromamba can install it, and otherwise that of rocksdb.sh.
 # Without a command, the script only makes the library ready.
 #
-# conda-forge's build is a shared library without hardware checksums: never ship or measure it.
+# conda-forge's build has no hardware checksums: never ship or measure it. It is linked statically,
+# because loading the shared library would double the start-up time of each command in a test.
 #
 # usage: with-rocksdb.sh [COMMAND...]
 set -euo pipefail
@@ -17,8 +18,8 @@ prebuilt=${XDG_CACHE_HOME:-$HOME/.cache}/dbos/rocksdb/conda-$version
 # A machine that has compiled RocksDB needs no download.
 if [ -e "$prebuilt/installed" ] ||
   { [ ! -e "$compiled/librocksdb.a" ] && "$scripts/conda.sh" "rocksdb=$version=*_default" "$prebuilt"; }; then
-  export ROCKSDB_LIB_DIR=$prebuilt/lib
-  unset ROCKSDB_STATIC
+  # rustc-wrapper.sh adds the shared libraries that this build needs.
+  export ROCKSDB_LIB_DIR=$prebuilt/lib ROCKSDB_STATIC=1 ROCKSDB_PREBUILT=1
 else
   "$scripts/rocksdb.sh"
   export ROCKSDB_LIB_DIR=$compiled ROCKSDB_STATIC=1

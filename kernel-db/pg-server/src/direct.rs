@@ -20,7 +20,7 @@ use super::backend::{Access, Column, Effect, Failed, Lane, Outcome, Statement};
 use super::format::{self, Formats};
 use super::queue::{Columns, Cursor, Part, Reply};
 use super::reader::{PreparedStatement, Reader, StatementKind};
-use super::{reply, standing};
+use super::reply;
 use kernel_base::context::Context;
 use kernel_base::error::Result;
 use kernel_sql_types::codec::value::{

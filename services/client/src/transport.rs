@@ -16,9 +16,7 @@ use std::sync::Mutex;
 use shm_stream::SOCKET_SUFFIX;
 use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
-use tokio_postgres::Config;
 use tokio_postgres::config::Host;
-use tokio_postgres::error::SqlState;
 
 use crate::connection::{lock, not_connected};
 use crate::error::{Error, Result};
@@ -239,11 +237,7 @@ mod tests {
         let listener = tokio::net::UnixListener::bind(format!("\0{name}")).unwrap();
         let other = std::process::id() + 1;
         let offer = Offer::parse(&format!("127.0.0.1:1 {other} @{name}")).unwrap();
-        let error = offer
-            .connect::<Library>(Transport::Unix, &Config::new())
-            .await
-            .err()
-            .unwrap();
+        let error = offer.dial("").await.err().unwrap();
         assert!(error.to_string().contains("another process"), "{error}");
         let (mut stream, _) = listener.accept().await.unwrap();
         assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);

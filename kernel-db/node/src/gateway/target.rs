@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Gateway;
 use super::plans::CachedPlan;
 use kernel_base::error::{Error, Result};
-use kernel_sql::prepare::{Kind, Prepared, Route};
+use kernel_sql::prepare::{Kind, Route};
 use kernel_sql::{Value, codec};
 
 /// Where a transaction runs.

@@ -14,7 +14,7 @@ use crate::queue::{Columns, Cursor, Reply, Shape, shifted};
 use crate::reader::Reader;
 use crate::standing;
 use kernel_sql_syntax::utility::copy::{self, Copy};
-use kernel_sql_syntax::utility::{Maintenance, Standing, Utility};
+use kernel_sql_syntax::utility::{Maintenance, Utility};
 
 /// A utility statement with the plan of the query that it contains.
 pub(crate) struct Planned {

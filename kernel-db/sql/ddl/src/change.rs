@@ -10,7 +10,6 @@ use super::backfill_end::index_ready;
 use super::namespace::{follow_changes, report_temporary_schema};
 use super::tables::{check_no_personal_source, check_personal_tables, note_former_columns};
 use kernel_base::error::{Error, Result};
-use kernel_base::format::Format;
 use kernel_base::transaction::{Store, TxnEnv};
 use kernel_sql_engine::catalog::{
     Actor, Catalog, Dependencies, Dropped, IndexState, Key, NameScope, Object, Sequence, Table,
@@ -251,19 +250,6 @@ impl Change<'_> {
         let mut actor = self.shared().as_owner_of(table).scope().actor.clone();
         actor.exempt = Some(table.meta.oid);
         self.execute_as(actor, sql)
-    }
-
-    /// True if all nodes read the format.
-    pub fn may_write(&self, format: Format) -> bool {
-        format.is_writable(self.access.protocol)
-    }
-
-    /// 0A000 while an upgrade keeps `what` from being stored.
-    pub fn require_format(&self, format: Format, what: &str) -> Result<()> {
-        if self.may_write(format) {
-            return Ok(());
-        }
-        Err(Error::unsupported(format!("{what} during an upgrade")).hint("finish the upgrade"))
     }
 
     pub(super) fn is_read_only(&self) -> bool {

@@ -47,7 +47,6 @@ impl Database {
         let ids: Range<u32> = decode(&self.in_system_group(&SchemaWork::ReserveIds(0))?)?;
         let mut access = SchemaAccess::single_user(ids.start);
         (access.is_alone, access.history_s) = (true, self.history_s);
-        access.protocol = u32::MAX;
         let (mut env, mark) = (self.env(), self.rows.savepoint());
         env.context = self.context.clone().or(env.context);
         let run = Run {

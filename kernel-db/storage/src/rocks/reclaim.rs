@@ -166,9 +166,7 @@ impl RocksState {
     fn require_room_to_compact(&self) -> Result<()> {
         require_free_bytes(&self.path, 2 * self.property(SORTED_BYTES)).or_else(|error| {
             let room = crate::free_bytes(&self.path)? / 2;
-            let live = self
-                .scan_up_to(room)
-                .live(self.watermark.load(Ordering::SeqCst))?;
+            let live = self.scan_up_to(room).live()?;
             if live.bytes <= room {
                 Ok(())
             } else {

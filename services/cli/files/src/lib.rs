@@ -15,11 +15,11 @@ mod watch;
 
 use std::time::{Duration, SystemTime};
 
-use cli_console::output::{late_spinner, waiting};
+use cli_console::output::late_spinner;
 use cli_console::{TargetArgs, block_on};
 use dbfs::Right;
 use dbfs::posix::{Changes, Volume};
-use dbos_client::{Client, first_field};
+use dbos_client::Client;
 use dbos_operation::service::{self, client_with};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
@@ -56,10 +56,7 @@ async fn run(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Res
     }
     match command {
         FsCommand::Install => install(&client, &actor).await,
-        FsCommand::Check { json } => {
-            upgrade(&client).await?;
-            space::check(&client, json).await
-        }
+        FsCommand::Check { json } => space::check(&client, json).await,
         command => {
             let volume = actor.open(&client, access::needed_by(&command)).await?;
             run_in_tree(command, &volume).await

@@ -171,7 +171,7 @@ fn assert_services_work(home: &Home) {
 fn assert_commands_ask_for_the_migration(home: &Home) {
     let point = home.path().to_str().unwrap();
     for command in [
-        &["fs", "cat", "/docs/digits"][..],
+        &["fs", "check"][..],
         &["fs", "mount", point],
         &["msg", "unread"],
         &["task", "workers"],

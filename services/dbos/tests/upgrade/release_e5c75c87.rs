@@ -47,6 +47,8 @@ fn a_cluster_of_release_e5c75c87_opens_and_migrates() {
 #[test]
 fn a_backup_of_release_e5c75c87_is_restored_and_migrates() {
     let home = restored(ARCHIVE);
+    // A backup leaves out the rows that are valid only in their own cluster.
+    std::fs::write(home.path().join("expected/sched.issued.json"), "").unwrap();
     assert_tables_are_whole(&home, TABLES);
     assert_definitions_work(&home);
     assert_everything_works(&home);

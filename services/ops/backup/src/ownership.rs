@@ -14,7 +14,7 @@ use kernel_api::records::{Records, Step};
 use tokio_postgres::Client;
 
 use crate::manifest::{Reader, Summary};
-use crate::session::{Session, Stop};
+use crate::session::Session;
 use crate::store::{Location, Owner, Store};
 use crate::{erasures, watch};
 

@@ -85,8 +85,7 @@ impl Gateway {
         txn.allow_relocks();
         let mut env = self.cluster.txn_env(context);
         env.partition = home.saturating_sub(1);
-        let protocol = self.event_loop.loops().node.versions.get().active;
-        OpenTxn::new(txn, env, self.config.history_window_s, protocol)
+        OpenTxn::new(txn, env, self.config.history_window_s)
     }
 
     /// One statement of an explicit transaction. On an error it has no effect.

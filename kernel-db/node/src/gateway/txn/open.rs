@@ -101,14 +101,13 @@ impl Request {
 }
 
 impl OpenTxn {
-    pub fn new(txn: Explicit, env: TxnEnv, history_s: u64, protocol: u32) -> Self {
+    pub fn new(txn: Explicit, env: TxnEnv, history_s: u64) -> Self {
         Self {
             txn,
             env,
             state: TxnState::begin(),
             access: SchemaAccess {
                 history_s,
-                protocol,
                 ..SchemaAccess::default()
             },
             snapshot_version: None,

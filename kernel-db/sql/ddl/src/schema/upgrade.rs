@@ -8,8 +8,12 @@ use kernel_base::error::Result;
 use kernel_base::schema_version::FIRST_VERSION;
 use kernel_base::transaction::Store;
 use kernel_sql_engine::catalog::Catalog;
-use kernel_sql_engine::catalog::upgrade::single_catalog_key;
-use kernel_sql_engine::transaction::schema_version_key;
+use kernel_sql_engine::transaction::{meta_key, schema_version_key};
+
+/// The row of the system group that holds the whole catalogue.
+fn single_catalog_key() -> Bytes {
+    meta_key(b"catalog")
+}
 
 /// True if the system group, whose schema version is `version`, needs [`migrate`].
 pub(super) fn is_due(store: &mut dyn Store, version: u64) -> Result<bool> {

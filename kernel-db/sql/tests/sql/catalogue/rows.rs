@@ -5,8 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kernel_base::Class;
 use kernel_sql::catalog::Catalog;
-use kernel_sql::catalog::upgrade::single_catalog_key;
-use kernel_sql::transaction::SqlTransaction;
+use kernel_sql::transaction::{SqlTransaction, meta_key};
 
 use crate::database::Database;
 
@@ -105,13 +104,13 @@ fn a_released_catalogue_becomes_rows_with_its_unfinished_work() {
         "emptied":[{"id":101,"since":3,"until":5,"kept_until_us":1700000100000000}],
         "is_system":false}}}"#;
     let mut db = Database::new();
-    db.system.rows.insert(single_catalog_key(), stored.into());
+    db.system.rows.insert(meta_key(b"catalog"), stored.into());
     let row_of = |table: u32| Bytes::from([&table.to_be_bytes()[..], &[0, 0, 1]].concat());
     db.rows
         .rows
         .extend([100, 101].map(|table| (row_of(table), Bytes::new())));
     db.catalog = Arc::new(db.refreshed(&Catalog::new()).unwrap().0);
-    assert!(!db.system.rows.contains_key(&single_catalog_key()));
+    assert!(!db.system.rows.contains_key(&meta_key(b"catalog")));
     assert_eq!(
         (db.catalog.version, db.catalog.unfinished_indexes().len()),
         (7, 1)

@@ -18,7 +18,7 @@ use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::task::AbortHandle;
 
-use super::{Shared, Waiter};
+use super::Shared;
 use crate::connection::lock;
 use crate::wire::Stream;
 use crate::wire::decoder::{Decoder, Event};

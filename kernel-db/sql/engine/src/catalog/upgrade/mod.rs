@@ -23,8 +23,8 @@ use serde::{Deserialize, Serialize};
 use super::{Dependencies, Index, IndexMethod};
 use crate::bind::Printing;
 pub use release_26a52e5f::{has_retyped_columns, keeps_type, returns_as};
+pub use release_46ffae7::Stripes;
 pub(super) use release_46ffae7::convert_maps;
-pub use release_46ffae7::{Stripes, single_catalog_key};
 pub(crate) use release_ee1f47e2::unnamed_output;
 pub(super) use release_ee1f47e2::{is_cluster_local, is_cluster_local_schema, opt_outs};
 

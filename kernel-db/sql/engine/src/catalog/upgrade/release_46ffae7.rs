@@ -7,20 +7,13 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::bind::stored::renamed;
 use crate::catalog::{
     Catalog, FunctionDef, Index, Meta, Object, PUBLIC, PUBLIC_SCHEMA, Sequence, SequenceType, Table,
 };
-use crate::transaction::meta_key;
 use kernel_base::sequence::Position;
-
-/// The row of the system group that holds the whole catalogue.
-pub fn single_catalog_key() -> Bytes {
-    meta_key(b"catalog")
-}
 
 /// The objects of such a catalogue, by name.
 #[derive(Default, Deserialize)]
