@@ -53,6 +53,8 @@ impl Node {
         let shared = RocksShared::new(8 << 20, 4 << 20);
         let options = SegmentLogOptions {
             placed: shared.placed(),
+            // An append without a sync stands for an entry that stays whole in the log.
+            unsynced_entry_bytes_min: usize::MAX,
             find_cuts: |data| (BLOCK as u32..data.len() as u32).step_by(BLOCK).collect(),
             ..SegmentLogOptions::default()
         };
