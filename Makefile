@@ -252,7 +252,7 @@ long-torture: long-build torture
 
 # The test of overload bounds a time, so it runs alone.
 long-kernel: long-build
-	$(LONG) --test node_cluster --test differential -- --ignored long_ --skip long_overload
+	$(LONG) --test node_cluster --test differential --test isolation -- --ignored long_ --skip long_overload
 	$(LONG) --test node_cluster -- --ignored long_overload
 
 long-clients: long-build
@@ -314,7 +314,7 @@ long-report: long-build
 	@scripts/build/applications.sh "$(APPLICATIONS)" airflow wagtail
 	@scripts/build/transact.sh "$(CLIENTS)/transact" go
 	$(CARGO) build $(HISTORY_CRATE)
-	$(LONG) --test smoke -- --ignored long_
+	$(LONG) --test smoke --test shapes -- --ignored long_
 
 torture: rocksdb
 	TORTURE_MINUTES=$(MINUTES) $(TEST) --release --test torture -- --nocapture

@@ -1,5 +1,6 @@
 //! Every shape runs on every kind of target: rounds and operations are counted, none fails, and what each benchmark checks
-//! at its end holds. Nothing is said about speed.
+//! at its end holds. Nothing is said about speed. In `make test`, PostgreSQL and three nodes run only some shapes of each
+//! benchmark.
 //!
 //! Peers that this machine does not have are listed as ignored, "not installed"; with `DBOS_PEERS` set they fail.
 
@@ -15,7 +16,46 @@ use testkit::LocalCluster;
 
 /// No run is tried again when it was longer than this.
 const LONGEST: Duration = Duration::from_secs(5);
-const DURATION: Duration = Duration::from_millis(300);
+
+/// Which shapes run, for how long, and on how many files.
+#[derive(Clone, Copy)]
+enum Size {
+    /// As `Small`, but only every third shape of each benchmark.
+    Sample,
+    /// A user for each partition, and few more blocks than one operation needs.
+    Small,
+    /// The files that `dbos bench` makes by default.
+    Full,
+}
+
+impl Size {
+    fn shapes<T>(self, all: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+        let (skipped, step) = match self {
+            Self::Sample => (1, 3),
+            Self::Small | Self::Full => (0, 1),
+        };
+        all.into_iter().skip(skipped).step_by(step)
+    }
+
+    fn duration(self) -> Duration {
+        match self {
+            Self::Sample | Self::Small => Duration::from_millis(75),
+            Self::Full => Duration::from_millis(300),
+        }
+    }
+
+    fn layout(self, shape: files::Shape) -> files::Layout {
+        let mut layout = files::Layout::of(shape, None);
+        if let Self::Sample | Self::Small = self {
+            layout.users = layout.users.min(2);
+            layout.blocks = layout.blocks.min(match shape {
+                files::Shape::Write1x20 | files::Shape::Read1x20 => 32,
+                _ => 4,
+            });
+        }
+        layout
+    }
+}
 
 fn options(kind: Kind, in_flight: u32, duration: Duration) -> Options {
     Options {
@@ -35,8 +75,8 @@ fn block_on<F: Future>(work: F) -> F::Output {
     runtime.block_on(tokio::task::LocalSet::new().run_until(work))
 }
 
-fn run(target: &Target, kind: Kind, in_flight: u32) {
-    let mut options = options(kind, in_flight, DURATION);
+fn run(target: &Target, size: Size, kind: Kind, in_flight: u32) {
+    let mut options = options(kind, in_flight, size.duration());
     let quiet = |line: String| assert!(!line.starts_with("errors"), "{line}");
     let run = loop {
         let run = block_on(measure(target, &options, in_flight, &quiet))
@@ -69,8 +109,8 @@ fn run(target: &Target, kind: Kind, in_flight: u32) {
     assert!(run.timeline.iter().sum::<u64>() >= run.latency.len());
 }
 
-fn rounds(target: &Target) {
-    for (name, shape) in messages::Shape::ALL {
+fn rounds(target: &Target, size: Size) {
+    for (name, shape) in size.shapes(messages::Shape::ALL) {
         if name == "send-receive" && target.urls.is_empty() {
             continue;
         }
@@ -82,7 +122,7 @@ fn rounds(target: &Target) {
             pairs: 2,
             receivers: 4,
         };
-        run(target, Kind::Ipc(spec), 2);
+        run(target, size, Kind::Ipc(spec), 2);
     }
 }
 
@@ -104,17 +144,17 @@ fn peer(name: &str) -> Target {
 
 fn tasks(target: &Target, in_flight: u32) {
     let fifo = sched::Spec::new(sched::Policy::Fifo);
-    run(target, Kind::Sched(fifo), in_flight);
+    run(target, Size::Full, Kind::Sched(fifo), in_flight);
 }
 
-fn on_files(shape: files::Shape) -> Kind {
-    on_files_by(files::Calls::Usual, shape)
+fn on_files(size: Size, shape: files::Shape) -> Kind {
+    on_files_by(size, files::Calls::Usual, shape)
 }
 
-fn on_files_by(calls: files::Calls, shape: files::Shape) -> Kind {
+fn on_files_by(size: Size, calls: files::Calls, shape: files::Shape) -> Kind {
     Kind::Fs {
         shape,
-        layout: files::Layout::of(shape, None),
+        layout: size.layout(shape),
         calls,
         cache_bytes: 0,
     }
@@ -144,21 +184,28 @@ fn wait_until(what: &str, holds: impl Fn() -> bool) {
     }
 }
 
-fn files_by_system_calls() {
+fn files_by_system_calls(size: Size) {
     let folder = tempfile::tempdir().unwrap();
     for sync in ["ext4", "ext4-fsync"] {
-        let target = peer_in(sync, folder.path());
+        let mut target = peer_in(sync, folder.path());
+        probe_once(&mut target, size);
         for (_, shape) in files::Shape::ALL {
-            run(&target, on_files(shape), 2);
+            run(&target, size, on_files(size, shape), 2);
         }
     }
-    let target = peer_in("ext4", folder.path());
+    let mut target = peer_in("ext4", folder.path());
+    target.folder = None;
     for shape in [
         files::Shape::Write1x20,
         files::Shape::Read20x1,
         files::Shape::Aggregate,
     ] {
-        run(&target, on_files_by(files::Calls::Paper, shape), 2);
+        run(
+            &target,
+            size,
+            on_files_by(size, files::Calls::Paper, shape),
+            2,
+        );
     }
     assert_eq!(entries(folder.path()), 0, "files are removed");
     interrupted("ext4");
@@ -169,7 +216,7 @@ fn interrupted(kind: &str) {
     let folder = tempfile::tempdir().unwrap();
     for shape in [files::Shape::Delete, files::Shape::Write] {
         let target = peer_in(kind, folder.path());
-        let minutes = options(on_files(shape), 2, Duration::from_secs(120));
+        let minutes = options(on_files(Size::Full, shape), 2, Duration::from_secs(120));
         let cut = Duration::from_millis(500);
         let start = Instant::now();
         let ended = block_on(async {
@@ -183,7 +230,7 @@ fn interrupted(kind: &str) {
     }
 }
 
-fn files_through_fuse() {
+fn files_through_fuse(size: Size) {
     let folder = tempfile::tempdir().unwrap();
     for sync in ["bindfs", "bindfs-fsync"] {
         let target = peer_in(sync, folder.path());
@@ -191,10 +238,10 @@ fn files_through_fuse() {
         for (_, shape) in files::Shape::ALL {
             let names = matches!(shape, files::Shape::Create | files::Shape::Delete);
             if sync == "bindfs" || !names {
-                run(&target, on_files(shape), 2);
+                run(&target, size, on_files(size, shape), 2);
                 continue;
             }
-            let options = options(on_files(shape), 2, DURATION);
+            let options = options(on_files(size, shape), 2, size.duration());
             let refused = block_on(measure(&target, &options, 2, &|_| ()));
             let why = refused.err().expect("names cannot be made durable");
             assert!(why.to_string().contains("fsync of a directory"), "{why}");
@@ -250,30 +297,36 @@ fn no_mount_outlives_its_benchmark() {
     assert_eq!(entries(folder), 1, "the folder stays");
 }
 
-fn every_benchmark(mut target: Target) {
-    // Each run probes the disk of the target's folder with 400 fdatasyncs. One run covers that.
-    run(&target, on_files(files::Shape::Create), 2);
+/// Each run probes the disk of the target's folder with 400 fdatasyncs. One run covers that.
+fn probe_once(target: &mut Target, size: Size) {
+    run(target, size, on_files(size, files::Shape::Create), 2);
     target.folder = None;
+}
+
+fn every_benchmark(mut target: Target, size: Size) {
+    probe_once(&mut target, size);
     let target = &target;
-    rounds(target);
-    for (_, shape) in queues::Shape::ALL {
+    rounds(target, size);
+    for (_, shape) in size.shapes(queues::Shape::ALL) {
         run(
             target,
+            size,
             on_queues(shape, if shape == queues::Shape::Idle { 0 } else { 300 }),
             2,
         );
     }
-    for (_, shape) in files::Shape::ALL {
-        run(target, on_files(shape), 2);
+    for (_, shape) in size.shapes(files::Shape::ALL) {
+        run(target, size, on_files(size, shape), 2);
     }
-    let one_buffer = on_files_by(files::Calls::Paper, files::Shape::Write20x1);
-    run(target, one_buffer, 2);
+    let one_buffer = on_files_by(size, files::Calls::Paper, files::Shape::Write20x1);
+    run(target, size, one_buffer, 2);
     if target.name != "local-postgres" {
         let cache_bytes = 64 << 20;
         let shape = files::Shape::Read20x1;
-        let layout = files::Layout::of(shape, None);
+        let layout = size.layout(shape);
         run(
             target,
+            size,
             Kind::Fs {
                 shape,
                 layout,
@@ -290,10 +343,10 @@ fn every_benchmark(mut target: Target) {
         hot: false,
     };
     // Reads fail unless every account is opened anew.
-    run(target, transfers, 4);
-    run(target, Kind::Read { accounts }, 4);
-    run(target, Kind::Compute { steps: 100 }, 4);
-    for (_, policy) in sched::Policy::ALL {
+    run(target, size, transfers, 4);
+    run(target, size, Kind::Read { accounts }, 4);
+    run(target, size, Kind::Compute { steps: 100 }, 4);
+    for (_, policy) in size.shapes(sched::Policy::ALL) {
         let spec = sched::Spec {
             keys: 2,
             multi_partition: 0.5,
@@ -301,23 +354,23 @@ fn every_benchmark(mut target: Target) {
             tasks: if policy == sched::Policy::Scan { 50 } else { 0 },
             ..sched::Spec::new(policy)
         };
-        run(target, Kind::Sched(spec), 4);
+        run(target, size, Kind::Sched(spec), 4);
     }
 }
 
-fn on_a_cluster(nodes: u16) {
+fn on_a_cluster(nodes: u16, size: Size) {
     let count = nodes.to_string();
     let cluster = LocalCluster::start(&["--nodes", &count, "--partitions", "2"]).unwrap();
     let urls = (1..=nodes).map(|node| cluster.url(node)).collect();
     let replicas = if nodes < 3 { 1 } else { 3 };
     let shape = [u32::from(nodes), 2, replicas];
     let target = Target::cluster("test", urls, std::env::temp_dir(), shape, "fsync");
-    every_benchmark(target);
+    every_benchmark(target, size);
 }
 
-fn trial(name: &str, test: fn()) -> Trial {
+fn trial(name: &str, size: Size, test: fn(Size)) -> Trial {
     Trial::test(name, move || {
-        test();
+        test(size);
         Ok(())
     })
 }
@@ -377,27 +430,35 @@ fn main() {
     let arguments = Arguments::from_args();
     let probe = tempfile::tempdir().unwrap();
     let bindfs = format!("bindfs:{}", probe.path().display());
-    let trials = vec![
-        trial("messages_go_round_on_connections", || {
-            for name in ["tcp", "grpc", "grpc-stream", "grpc-stream-unbatched"] {
-                rounds(&peer(name));
-            }
-        }),
-        trial("files_by_system_calls", files_by_system_calls),
-        trial("postgres_does_every_benchmark", || {
-            every_benchmark(Target::local_postgres().unwrap());
-        }),
-        trial("one_node_does_every_benchmark", || on_a_cluster(1)),
-        trial("three_nodes_do_every_benchmark", || on_a_cluster(3)),
-        with_server("redis", rounds),
-        with_server("nats", rounds),
+    let mut trials = vec![
+        with_server("redis", |target| rounds(target, Size::Full)),
+        with_server("nats", |target| rounds(target, Size::Full)),
         with_server("jetstream-nosync", |target| {
-            run(target, on_queues(queues::Shape::Batch, 0), 2)
+            run(target, Size::Full, on_queues(queues::Shape::Batch, 0), 2)
         }),
         with_server("etcd", |target| tasks(target, 4)),
         with_server("slurm", |target| tasks(target, 2)),
-        with_peer("bindfs", &bindfs, files_through_fuse),
+        with_peer("bindfs", &bindfs, || files_through_fuse(Size::Full)),
         with_peer("bindfs_mounts", &bindfs, no_mount_outlives_its_benchmark),
     ];
+    let mut in_both_tiers = |name: &str, short: Size, test: fn(Size)| {
+        trials.push(trial(name, short, test));
+        trials.push(trial(&format!("long_{name}"), Size::Full, test).with_ignored_flag(true));
+    };
+    in_both_tiers("messages_go_round_on_connections", Size::Small, |size| {
+        for name in ["tcp", "grpc", "grpc-stream", "grpc-stream-unbatched"] {
+            rounds(&peer(name), size);
+        }
+    });
+    in_both_tiers("files_by_system_calls", Size::Small, files_by_system_calls);
+    in_both_tiers("postgres_does_every_benchmark", Size::Sample, |size| {
+        every_benchmark(Target::local_postgres().unwrap(), size);
+    });
+    in_both_tiers("one_node_does_every_benchmark", Size::Small, |size| {
+        on_a_cluster(1, size)
+    });
+    in_both_tiers("three_nodes_do_every_benchmark", Size::Sample, |size| {
+        on_a_cluster(3, size)
+    });
     libtest_mimic::run(&arguments, trials).exit();
 }

@@ -1,6 +1,7 @@
 //! Real PostgreSQL clients with their default settings, against PostgreSQL and against a node.
 //!
 //! Each test runs one script of `checks/` twice, so a check that is wrong fails on PostgreSQL too.
+//! The two slowest scripts have their run on PostgreSQL in the long tier.
 //! `checks/harness.py` says how to run a script by hand. `scripts/build/clients.sh` installs the clients
 //! into the target folder; `make test` and `make test-long` call it.
 
@@ -10,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use kernel_db::node::NodeConfig;
-use testkit::{Configs, NodeThread};
+use testkit::{Configs, LocalPostgres, NodeThread};
 
 const PARTITIONS: u32 = 4;
 /// Servers that share the cases of the Transact suite. The cases mostly wait.
@@ -35,8 +36,11 @@ fn python(script: &str) -> Command {
     let suite = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients");
     // psql and pg_dump must not be older than the PostgreSQL server.
     let programs = testkit::postgres_programs();
+    // That folder may hold only links to the server, and Debian's psql in PATH is a slow Perl script.
+    let server = programs.join("postgres").canonicalize();
+    let beside_server = server.expect("PostgreSQL's server").with_file_name("");
     let inherited = std::env::var_os("PATH").unwrap_or_default();
-    let path = [programs, installed().join("rust/debug")]
+    let path = [programs, beside_server, installed().join("rust/debug")]
         .into_iter()
         .chain(std::env::split_paths(&inherited));
     let mut command = Command::new(python);
@@ -59,7 +63,7 @@ fn run(script: &str, server: &str, url: &str, oracle: &str) {
     assert!(!report.contains("Ran 0 tests"), "{report}");
 }
 
-async fn check(script: &str) {
+async fn start_oracle() -> LocalPostgres {
     let postgres = testkit::postgres(&[("timezone", "UTC")]);
     let admin = testkit::sql::connect(&postgres.url()).await;
     testkit::sql::query(
@@ -68,11 +72,19 @@ async fn check(script: &str) {
     )
     .await;
     testkit::sql::query(&admin, "CREATE DATABASE dbos").await;
+    postgres
+}
+
+async fn check(script: &str) {
+    let postgres = start_oracle().await;
     let oracle = url(postgres.port());
     run(script, "PostgreSQL", &oracle, &oracle);
+    check_node(script, &postgres).await;
+}
 
+async fn check_node(script: &str, oracle: &LocalPostgres) {
     let node = start_node().await;
-    run(script, "the node", &url(node.port()), &oracle);
+    run(script, "the node", &url(node.port()), &url(oracle.port()));
 }
 
 async fn start_node() -> NodeThread {
@@ -90,7 +102,7 @@ async fn start_node_with(settings: &str) -> NodeThread {
 
 #[tokio::test]
 async fn psql() {
-    check("psql").await;
+    check_node("psql", &start_oracle().await).await;
 }
 
 #[tokio::test]
@@ -105,7 +117,7 @@ async fn user_types() {
 
 #[tokio::test]
 async fn transact_python() {
-    check("transact_python").await;
+    check_node("transact_python", &start_oracle().await).await;
 }
 
 /// The tests of DBOS Transact for Python itself. `transact_suite/run.py` states the requirements.
@@ -157,6 +169,8 @@ macro_rules! long {
 mod applications;
 
 long! {
+    long_psql: "psql",
+    long_transact_python: "transact_python",
     long_pg_dump_and_pg_restore: "pg_dump",
     long_pgbench: "pgbench",
     long_psycopg2_asyncpg_and_pg8000: "drivers",

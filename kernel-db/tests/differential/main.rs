@@ -40,9 +40,18 @@ trait Side {
     fn run(&mut self, sql: &str) -> Outcome;
 }
 
+/// Another configuration of the kernel. PostgreSQL runs a statement once for all of them.
+struct Variant {
+    name: &'static str,
+    kernel: Box<dyn Side>,
+    /// Whether it runs the current script.
+    is_active: bool,
+}
+
 /// Runs statements on both sides and collects what differs.
 struct Pair {
     kernel: Box<dyn Side>,
+    variants: Vec<Variant>,
     postgres: Postgres,
     statements: usize,
     differences: Vec<String>,
@@ -52,23 +61,52 @@ impl Pair {
     fn new(kernel: impl Side + 'static) -> Self {
         Self {
             kernel: Box::new(kernel),
+            variants: Vec::new(),
             postgres: Postgres::start(),
             statements: 0,
             differences: Vec::new(),
         }
     }
 
+    fn with_variant(mut self, name: &'static str, kernel: impl Side + 'static) -> Self {
+        self.variants.push(Variant {
+            name,
+            kernel: Box::new(kernel),
+            is_active: true,
+        });
+        self
+    }
+
     /// An empty database on both sides.
     fn reset(&mut self) {
         self.kernel.reset();
+        for variant in self.variants.iter_mut().filter(|variant| variant.is_active) {
+            variant.kernel.reset();
+        }
         self.postgres.reset();
     }
 
     fn run(&mut self, from: &str, sql: &str, differs: Option<&str>) {
         self.statements += 1;
         let ordered = outcome::is_ordered(sql);
-        let kernel = self.kernel.run(sql).normalised(ordered);
+        let mut outcomes = vec![(from.to_owned(), self.kernel.run(sql))];
+        for variant in self.variants.iter_mut().filter(|variant| variant.is_active) {
+            outcomes.push((format!("{from}, {}", variant.name), variant.kernel.run(sql)));
+        }
         let postgres = self.postgres.run(sql).normalised(ordered);
+        for (from, kernel) in outcomes {
+            self.compare(&from, sql, &kernel.normalised(ordered), &postgres, differs);
+        }
+    }
+
+    fn compare(
+        &mut self,
+        from: &str,
+        sql: &str,
+        kernel: &Outcome,
+        postgres: &Outcome,
+        differs: Option<&str>,
+    ) {
         match (kernel == postgres, differs) {
             (true, None) | (false, Some(_)) => {}
             (true, Some(reason)) => self
@@ -111,31 +149,45 @@ impl Pair {
     }
 }
 
-#[test]
-fn hand_written_statements_end_as_on_postgresql() {
-    hand_written(Pair::new(Kernel::new()), &[]);
+fn with_row_and_batch_plans() -> Pair {
+    Pair::new(Kernel::new()).with_variant("with batch plans", Kernel::with_batches())
 }
 
 #[test]
-fn hand_written_statements_end_as_on_postgresql_with_batch_plans() {
-    hand_written(Pair::new(Kernel::with_batches()), &[]);
+fn hand_written_statements_before_p_end_as_on_postgresql() {
+    hand_written(|name| name < "p", 4);
 }
 
-/// The same through a node's sockets, gateway, log and state store.
 #[test]
-fn hand_written_statements_end_as_on_postgresql_through_a_node() {
-    hand_written(Pair::new(Server::start(1)), &[]);
+fn hand_written_statements_from_p_end_as_on_postgresql() {
+    hand_written(|name| name >= "p", 4);
 }
 
-/// Sequences are left out: each partition hands out values of its own, so they are not dense.
 #[test]
-fn hand_written_statements_end_as_on_postgresql_over_four_partitions() {
-    hand_written(Pair::new(Server::start(4)), &["sequences.sql"]);
+#[ignore = "long tier"]
+fn long_hand_written_statements_end_as_on_postgresql() {
+    hand_written(|_| true, 1);
 }
 
-fn hand_written(mut pair: Pair, left_out: &[&str]) {
+/// Runs the chosen scripts in this process, and through a node's sockets, gateway, log and state
+/// store. The node with one partition runs only every `step`-th script, and `sequences.sql`.
+fn hand_written(is_chosen: fn(&str) -> bool, step: usize) {
+    const ONE: &str = "over one partition";
+    const FOUR: &str = "over four partitions";
+    let mut pair = with_row_and_batch_plans()
+        .with_variant(ONE, Server::start(1))
+        .with_variant(FOUR, Server::start(4));
     let scripts = script::all("sql").into_iter();
-    for script in scripts.filter(|s| !left_out.contains(&s.name.as_str())) {
+    for (number, script) in scripts.filter(|s| is_chosen(&s.name)).enumerate() {
+        // Each partition hands out values of its own, so those of four are not dense.
+        let needs_one = script.name == "sequences.sql";
+        for variant in &mut pair.variants {
+            variant.is_active = match variant.name {
+                ONE => needs_one || number % step == 0,
+                FOUR => !needs_one,
+                _ => true,
+            };
+        }
         pair.reset();
         pair.run_all(&script.name, &script.statements);
     }
@@ -147,18 +199,20 @@ fn hand_written(mut pair: Pair, left_out: &[&str]) {
 }
 
 #[test]
-fn random_statements_end_as_on_postgresql() {
-    random(Pair::new(Kernel::new()));
+fn random_statements_end_as_on_postgresql_with_row_and_batch_plans() {
+    random(3);
 }
 
 #[test]
-fn random_statements_end_as_on_postgresql_with_batch_plans() {
-    random(Pair::new(Kernel::with_batches()));
+#[ignore = "long tier"]
+fn long_random_statements_end_as_on_postgresql_with_row_and_batch_plans() {
+    random(10);
 }
 
-fn random(mut pair: Pair) {
-    // Ten databases of a thousand statements each, so that one difference does not blur all that follows.
-    for seed in 0..10 {
+fn random(seeds: usize) {
+    let mut pair = with_row_and_batch_plans();
+    // A database for each thousand statements, so that one difference does not blur all that follows.
+    for seed in 0..seeds as u64 {
         pair.reset();
         let mut generator = random::Generator::new(seed);
         for sql in generator.setup() {
@@ -169,7 +223,7 @@ fn random(mut pair: Pair) {
             pair.run(&format!("seed {seed}, statement {number}"), &sql, None);
         }
     }
-    pair.finish(10_000);
+    pair.finish(1000 * seeds);
 }
 
 #[test]

@@ -6,6 +6,9 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::outcome::Outcome;
 
+/// Drops everything that statements created.
+pub const RESET: &str = "DROP SCHEMA public CASCADE; CREATE SCHEMA public";
+
 pub struct Postgres {
     runtime: Runtime,
     client: Client,
@@ -38,11 +41,9 @@ impl Postgres {
         self.client = self.runtime.block_on(testkit::sql::connect(&url));
     }
 
-    /// Drops everything that statements created.
     pub fn reset(&mut self) {
-        let sql = "DROP SCHEMA public CASCADE; CREATE SCHEMA public";
         self.runtime
-            .block_on(self.client.batch_execute(sql))
+            .block_on(self.client.batch_execute(RESET))
             .expect("a fresh schema");
     }
 

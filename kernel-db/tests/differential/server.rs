@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 
 use crate::Side;
 use crate::outcome::Outcome;
-use crate::postgres::outcome_of;
+use crate::postgres::{RESET, outcome_of};
 
 #[test]
 #[ignore = "not a test: the body of a child process"]
@@ -27,9 +27,8 @@ fn node_process() {
 
 /// A cluster of one node, killed and removed when dropped.
 pub struct Server {
-    partitions: u32,
     runtime: Runtime,
-    node: Option<Node>,
+    node: Node,
 }
 
 pub struct Node {
@@ -45,23 +44,18 @@ impl Server {
             .build()
             .expect("a runtime");
         let node = runtime.block_on(start(partitions));
-        Self {
-            partitions,
-            runtime,
-            node: Some(node),
-        }
+        Self { runtime, node }
     }
 }
 
 impl Side for Server {
     fn reset(&mut self) {
-        self.node = None;
-        self.node = Some(self.runtime.block_on(start(self.partitions)));
+        let emptied = self.node.client.batch_execute(RESET);
+        self.runtime.block_on(emptied).expect("a fresh schema");
     }
 
     fn run(&mut self, sql: &str) -> Outcome {
-        let node = self.node.as_ref().expect("a node");
-        outcome_of(self.runtime.block_on(node.client.simple_query(sql)))
+        outcome_of(self.runtime.block_on(self.node.client.simple_query(sql)))
     }
 }
 

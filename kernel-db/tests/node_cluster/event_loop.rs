@@ -143,32 +143,20 @@ async fn write(
     acknowledged
 }
 
-/// Runs `statement` on a table of `MANY` rows while four clients write to another table.
-async fn remove_half_a_million_rows(statement: &str) -> Watched {
-    let watched = Watched::start(2, Durability::Memory).await;
-    let (cluster, client) = (&watched.cluster, &watched.client);
-    query(
-        client,
-        "CREATE TABLE other (p int4, k int8, PRIMARY KEY (p, k))",
-    )
-    .await;
-    query(
-        client,
-        "CREATE TABLE many (p int4, k int4, PRIMARY KEY (p, k))",
-    )
-    .await;
-    let (one, two) = (cluster.connect(1).await, cluster.connect(2).await);
+async fn fill(watched: &Watched) {
+    let one = watched.cluster.connect(1).await;
+    let two = watched.cluster.connect(2).await;
     tokio::join!(fill_half(one, 0), fill_half(two, 1));
     assert_eq!(
-        query(client, "SELECT count(*) FROM many").await,
+        query(&watched.client, "SELECT count(*) FROM many").await,
         MANY.to_string()
     );
-    query(client, "UPDATE many SET k = -1 - k WHERE p = 0").await;
-    assert_eq!(
-        query(client, "SELECT count(*) FROM many WHERE k < 0").await,
-        (MANY / 2).to_string()
-    );
+}
 
+/// Runs `statement` while four clients write to another table.
+async fn run_beside_writers(watched: &Watched, statement: &str) {
+    let (cluster, client) = (&watched.cluster, &watched.client);
+    query(client, "DELETE FROM other").await;
     let (stop, done) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
     let mut writers = Vec::new();
     for writer in 0..4_i64 {
@@ -192,20 +180,32 @@ async fn remove_half_a_million_rows(statement: &str) -> Watched {
     let stored: HashSet<i64> = rows.iter().map(|row| row.get(0)).collect();
     assert!(stored == acknowledged, "acknowledged inserts are lost");
     watched.assert_leaders_stayed().await;
-    watched
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn truncate_of_half_a_million_rows_deposes_nobody_and_loses_nothing() {
-    let watched = remove_half_a_million_rows("TRUNCATE many").await;
+async fn truncate_and_drop_of_half_a_million_rows_depose_nobody_and_lose_nothing() {
+    let watched = Watched::start(2, Durability::Memory).await;
+    let client = &watched.client;
+    query(
+        client,
+        "CREATE TABLE other (p int4, k int8, PRIMARY KEY (p, k))",
+    )
+    .await;
+    query(
+        client,
+        "CREATE TABLE many (p int4, k int4, PRIMARY KEY (p, k))",
+    )
+    .await;
+    fill(&watched).await;
+    query(client, "UPDATE many SET k = -1 - k WHERE p = 0").await;
     assert_eq!(
-        query(&watched.client, "SELECT count(*) FROM many").await,
-        "0"
+        query(client, "SELECT count(*) FROM many WHERE k < 0").await,
+        (MANY / 2).to_string()
     );
-}
+    run_beside_writers(&watched, "TRUNCATE many").await;
+    assert_eq!(query(client, "SELECT count(*) FROM many").await, "0");
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn drop_of_half_a_million_rows_deposes_nobody_and_loses_nothing() {
-    let watched = remove_half_a_million_rows("DROP TABLE many").await;
-    assert_eq!(state(&watched.client, "TABLE many").await, "42P01");
+    fill(&watched).await;
+    run_beside_writers(&watched, "DROP TABLE many").await;
+    assert_eq!(state(client, "TABLE many").await, "42P01");
 }

@@ -183,28 +183,28 @@ async fn a_role_over_its_storage_quota_only_reads_and_deletes() {
 /// because the heavy role is alone until then, and nothing holds it back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn short_calls_pass_the_heavy_requests_of_another_role() {
-    let (_cluster, admin, url) = start("").await;
-    let heavy = join_all((0..128).map(|_| connect(&url))).await;
-    query(
-        &heavy[0],
-        "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1)",
-    )
-    .await;
     let slow = "(SELECT max(md5(g::text)) FROM generate_series(1, 8000) g)";
     for sql in [
         format!("SELECT {slow}"),
         format!("SELECT {slow} FROM t WHERE k = 1"),
     ] {
+        // A new node costs less than the heavy requests that the last one has still queued.
+        let (_cluster, admin, url) = start("").await;
+        let heavy = join_all((0..128).map(|_| connect(&url))).await;
+        query(
+            &heavy[0],
+            "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1)",
+        )
+        .await;
         let done = Cell::new(0);
-        let is_over = Cell::new(false);
         let mut calls = 0;
         let load = heavy.iter().map(async |client| {
-            while !is_over.get() {
+            loop {
                 query(client, &sql).await;
                 done.set(done.get() + 1);
             }
         });
-        tokio::join!(join_all(load), async {
+        let short_calls = async {
             let short = "SELECT * FROM ann.t WHERE k = 1";
             query(&admin, short).await;
             done.set(0);
@@ -212,8 +212,12 @@ async fn short_calls_pass_the_heavy_requests_of_another_role() {
                 query(&admin, short).await;
                 calls += 1;
             }
-            is_over.set(true);
-        });
+        };
+        tokio::select! {
+            biased;
+            _ = join_all(load) => unreachable!("the load has no end"),
+            () = short_calls => {}
+        }
         println!("{calls} calls beside 300 times {sql}");
         assert!(calls > 15);
     }

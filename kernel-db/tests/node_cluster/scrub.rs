@@ -185,8 +185,18 @@ async fn damage_in_the_only_copy_is_a_problem() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn changes_and_a_lagging_follower_raise_no_alarm() {
+    change_rows_while_a_follower_gets(&["CONT", "STOP", "CONT"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "long tier"]
+async fn long_changes_and_a_lagging_follower_raise_no_alarm() {
+    change_rows_while_a_follower_gets(&["CONT", "STOP", "CONT", "STOP", "CONT"]).await;
+}
+
+async fn change_rows_while_a_follower_gets(signals: &[&str]) {
     let (cluster, client) = with_rows(3).await;
-    for signal in ["CONT", "STOP", "CONT", "STOP", "CONT"] {
+    for signal in signals {
         cluster.signal(3, signal);
         let end = Instant::now() + Duration::from_millis(1200);
         while Instant::now() < end {

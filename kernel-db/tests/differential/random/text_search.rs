@@ -7,12 +7,22 @@ use crate::{Kernel, Pair};
 
 #[test]
 fn random_searches_end_as_on_postgresql() {
+    check(100);
+}
+
+#[test]
+#[ignore = "long tier"]
+fn long_random_searches_end_as_on_postgresql() {
+    check(400);
+}
+
+fn check(seeds: u64) {
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/tests/differential/random/text_search.txt"
     );
     let grammar = Grammar::parse(&std::fs::read_to_string(path).unwrap());
-    let seeds = std::env::var("SEARCH_SEEDS").map_or(400, |count| count.parse().unwrap());
+    let seeds = std::env::var("SEARCH_SEEDS").map_or(seeds, |count| count.parse().unwrap());
     let mut pair = Pair::new(Kernel::new());
     pair.postgres.use_unicode_database();
     pair.reset();

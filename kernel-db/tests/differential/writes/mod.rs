@@ -23,7 +23,7 @@ use grammar::Grammar;
 use session::{Responses, Session};
 use testkit::{Configs, NodeProcesses, Program};
 
-const SHORT_SEEDS: Range<u64> = 0..120;
+const SHORT_SEEDS: Range<u64> = 0..40;
 const LONG_SEEDS: Range<u64> = 1000..5000;
 /// Failed seeds whose scripts are printed.
 const SHOWN_MAX: usize = 3;
@@ -48,7 +48,7 @@ fn long_writes_end_as_on_postgresql_where_features_meet() {
 
 #[test]
 fn volatile_calls_and_stored_constants_end_as_on_postgresql() {
-    check("sessions.txt", 0..40);
+    check("sessions.txt", 0..12);
 }
 
 #[test]

@@ -51,13 +51,24 @@ async fn analysed(client: &Client, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn batch_plans_agree_with_postgresql_on_local_and_remote_partitions() {
+    compare_with_postgresql(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "long tier"]
+async fn long_batch_plans_agree_with_postgresql_on_local_and_remote_partitions() {
+    compare_with_postgresql(1).await;
+}
+
+/// One node runs all queries, and two nodes run every `remote_step`-th.
+async fn compare_with_postgresql(remote_step: usize) {
     let server = testkit::postgres(&[]);
     let postgres = testkit::sql::connect(&server.url()).await;
     load(&postgres).await;
     query(&postgres, "ANALYZE").await;
-    for nodes in [1, 2] {
+    for (nodes, step) in [(1, 1), (2, remote_step)] {
         let (_cluster, client) = shop((nodes, 1), |_| {}).await;
-        for sql in queries() {
+        for sql in queries().step_by(step) {
             let expected = result(&postgres, sql).await;
             assert!(expected.is_ok(), "{sql}");
             for mode in ["auto", "on"] {

@@ -219,12 +219,21 @@ fn first_difference<'a>(
     left.iter().zip(right).find(|(left, right)| left != right)
 }
 
-/// Returns the transcript that all paths have given.
-async fn compare_paths(lab: &Lab, seed: u64, rules: &[Rule]) -> Vec<String> {
-    let steps = script::steps(seed, rules);
+/// Returns the transcript of [`Path::Alone`], with which the other paths have agreed. Those that
+/// are not among `in_full` leave out the refused loads, which are slow and change nothing.
+async fn compare_paths(lab: &Lab, seed: u64, rules: &[Rule], in_full: &[Path]) -> Vec<String> {
+    let all_steps = script::steps(seed, rules);
     let reference = lab.schema("alone", rules).await;
-    let expected = reference.transcript(Path::Alone, &steps).await;
+    let transcript = reference.transcript(Path::Alone, &all_steps).await;
     for path in OTHER_PATHS {
+        let mut steps = script::steps(seed, rules);
+        let mut expected = transcript.clone();
+        for (number, step) in all_steps.iter().enumerate().rev() {
+            if step.is_refused_load() && !in_full.contains(&path) {
+                steps.remove(number);
+                expected.remove(number);
+            }
+        }
         let schema = lab.schema(&format!("{path:?}"), rules).await;
         let found = schema.transcript(path, &steps).await;
         assert_eq!(
@@ -233,7 +242,7 @@ async fn compare_paths(lab: &Lab, seed: u64, rules: &[Rule]) -> Vec<String> {
             "{path:?}, seed {seed}"
         );
     }
-    expected
+    transcript
 }
 
 /// Each rule has refused at least the four forms of write that break it on purpose.
@@ -247,27 +256,59 @@ fn assert_refusals(transcript: &[String], codes: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn all_paths_agree_on_a_table_without_rules() {
-    let transcript = compare_paths(&Lab::start().await, 1, &[]).await;
+    let transcript = compare_paths(&Lab::start().await, 1, &[], &OTHER_PATHS).await;
     assert!(transcript.iter().any(|line| line.contains(": 23505 ")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn all_paths_agree_on_constraints_and_events() {
-    let transcript = compare_paths(&Lab::start().await, 2, &FAST_RULES).await;
+    compare_constraints(&[Path::Bulk]).await;
+}
+
+async fn compare_constraints(in_full: &[Path]) {
+    let transcript = compare_paths(&Lab::start().await, 2, &FAST_RULES, in_full).await;
     assert_refusals(&transcript, &["23502", "23514", "23505", "23503"]);
     assert_ne!(transcript.last().unwrap(), "events ");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn all_paths_agree_on_policies() {
-    let transcript = compare_paths(&Lab::start().await, 3, &[Rule::Policy, Rule::Capture]).await;
+    compare_policies(&[Path::Bulk]).await;
+}
+
+async fn compare_policies(in_full: &[Path]) {
+    let transcript = compare_paths(
+        &Lab::start().await,
+        3,
+        &[Rule::Policy, Rule::Capture],
+        in_full,
+    )
+    .await;
     assert_refusals(&transcript, &["42501"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn all_paths_agree_on_quotas() {
-    let transcript = compare_paths(&Lab::start().await, 4, &[Rule::Quota, Rule::Unique]).await;
+    compare_quotas(&[Path::Bulk]).await;
+}
+
+async fn compare_quotas(in_full: &[Path]) {
+    let transcript = compare_paths(
+        &Lab::start().await,
+        4,
+        &[Rule::Quota, Rule::Unique],
+        in_full,
+    )
+    .await;
     assert_refusals(&transcript, &["53400"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "long tier"]
+async fn long_all_paths_agree_on_refused_loads() {
+    compare_constraints(&OTHER_PATHS).await;
+    compare_policies(&OTHER_PATHS).await;
+    compare_quotas(&OTHER_PATHS).await;
 }
 
 /// Each rule leaves its trace in the transcript, so a path that forgot one would differ.

@@ -106,6 +106,11 @@ pub enum Step {
 }
 
 impl Step {
+    /// Whether it inserts many valid rows, and then one that breaks a rule.
+    pub fn is_refused_load(&self) -> bool {
+        matches!(self, Self::Insert(rows) if rows.len() > BULK_ROWS as usize)
+    }
+
     pub fn sql(&self) -> String {
         match self {
             Self::Insert(rows) => {

@@ -174,7 +174,8 @@ struct Watch {
 }
 
 impl Watch {
-    fn start(clients: &[Client], k: i64) -> Self {
+    /// Each client reads `k` again and again, with `pause` between two reads.
+    fn start(clients: &[Client], k: i64, pause: Option<Duration>) -> Self {
         let (acknowledged, stop) = (
             Arc::new(AtomicI64::new(0)),
             Arc::new(AtomicBool::new(false)),
@@ -190,6 +191,9 @@ impl Watch {
                     assert!(value >= before, "{value} read after {before} was written");
                     assert!(value >= last, "{value} read after {last} was read");
                     last = value;
+                    if let Some(pause) = pause {
+                        tokio::time::sleep(pause).await;
+                    }
                 }
             });
             (client.clone(), reading)
@@ -223,7 +227,7 @@ async fn readers_beside_writers_never_go_back() {
     for _ in 0..3 {
         readers.push(caching(&engine.target, LEASE).await);
     }
-    let watch = Watch::start(&readers, 2);
+    let watch = Watch::start(&readers, 2, None);
     for v in 1..=100 {
         write(&writer, 2, v).await;
         watch.acknowledged.store(v, Ordering::SeqCst);
@@ -299,7 +303,8 @@ async fn a_leader_that_dies_takes_no_lease_with_it() {
         // Whom nobody can ask: he reads from memory as long as he may.
         let (go, told) = stopped_reader(&target, lease);
         told.recv().unwrap();
-        let watch = Watch::start(std::slice::from_ref(&reader), 2);
+        let pause = Some(Duration::from_millis(1));
+        let watch = Watch::start(std::slice::from_ref(&reader), 2, pause);
         watch.acknowledged.store(v, Ordering::SeqCst);
         let leader = leader(&writer, 0).await.unwrap();
         cluster
