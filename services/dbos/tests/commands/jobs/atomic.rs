@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::branches::generator;
+use super::branches::{SMALL, generator};
 use super::sandbox::{has_fuse, secure};
 use super::{Process, Site};
 
@@ -20,14 +20,20 @@ psql -qc "SELECT mq.send('q', '$DBOS_JOB_ID')"
 #[test]
 fn effects_commit_with_the_success() {
     if has_fuse() {
-        Site::up("").play("atomic");
+        Site::up(SMALL).play("atomic");
     }
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn long_effects_commit_with_the_success_on_three_nodes() {
+    Site::up("").play("atomic");
 }
 
 #[test]
 fn the_locks_of_a_program_hold_in_an_atomic_job() {
     if has_fuse() {
-        Site::up("--nodes 1").play("atomic_locks");
+        Site::up(SMALL).play("atomic_locks");
     }
 }
 
@@ -41,7 +47,7 @@ fn only_the_tasks_that_a_change_reaches_run_again() {
 #[test]
 fn a_consumer_commits_with_its_acknowledgement() {
     if has_fuse() {
-        Site::up("--nodes 1").play("atomic_consumer");
+        Site::up(SMALL).play("atomic_consumer");
     }
 }
 
@@ -62,8 +68,8 @@ fn descendants(pid: &str) -> Vec<String> {
 
 /// Each round submits a job, and kills something at a random moment of its run.
 fn kill_at_random_moments(rounds: u32) {
-    let (site, mut random) = (Site::new(3), generator(rounds.into()));
-    site.ok("install");
+    let site = Site::installed(3, "install");
+    let mut random = generator(rounds.into());
     site.ok("queue create q");
     site.ok("sql -c 'CREATE TABLE effect (job int8); CREATE TABLE total AS SELECT 0 AS n'");
     site.ok(
@@ -121,7 +127,8 @@ fn kill_at_random_moments(rounds: u32) {
 #[test]
 fn kills_leave_each_effect_once_or_none() {
     if has_fuse() {
-        kill_at_random_moments(15);
+        // Ten rounds have each kind of kill.
+        kill_at_random_moments(10);
     }
 }
 

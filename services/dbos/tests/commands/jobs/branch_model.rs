@@ -7,11 +7,15 @@ use super::Site;
 use super::branches::generator;
 
 const NAMES: [&str; 2] = ["x", "y"];
-const STATE: &str = "SELECT 'row ' || id AS key, v::text AS value FROM r \
-    UNION ALL SELECT 'table ' || table_name, substr(column_name, 2) FROM information_schema.columns \
-        WHERE table_schema = 'made' \
+const ROWS_AND_FILES: &str = "SELECT 'row ' || id AS key, v::text AS value FROM r \
     UNION ALL SELECT 'file ' || fs.child_path(parent, name), convert_from(data, 'UTF8') \
         FROM directory JOIN localized_file USING (home, file_id) WHERE parent LIKE '/%'";
+const TABLES: &str = "SELECT 'table ' || relname, substr(attname, 2) \
+    FROM pg_attribute JOIN pg_class c ON c.oid = attrelid \
+    WHERE relnamespace = 'made'::regnamespace AND attnum > 0";
+/// The same from a view that is slow after each change of the catalog.
+const STANDARD_TABLES: &str = "SELECT 'table ' || table_name, substr(column_name, 2) \
+    FROM information_schema.columns WHERE table_schema = 'made'";
 
 /// Each write stores a new number, so equal values mean that no write has come between them.
 type State = BTreeMap<String, u64>;
@@ -198,7 +202,8 @@ impl Model {
         }
     }
 
-    fn compare(&self) {
+    fn compare(&self, tables: &str) {
+        let state = format!("{ROWS_AND_FILES} UNION ALL {tables}");
         let flags = ["", "--branch x", "--branch y"];
         for (flag, side) in flags
             .iter()
@@ -209,7 +214,7 @@ impl Model {
                 (key.to_owned(), value.parse().unwrap())
             };
             assert_eq!(
-                State::from_iter(self.sql(flag, STATE).iter().map(entry)),
+                State::from_iter(self.sql(flag, &state).iter().map(entry)),
                 side.state,
                 "{flag}"
             );
@@ -219,8 +224,8 @@ impl Model {
     }
 }
 
-fn run(seed: u64, rounds: u64) {
-    let site = Site::up("--nodes 3 --replicas 3");
+fn run(partitions: u16, seed: u64, rounds: u64) {
+    let site = Site::up(&format!("--nodes 3 --replicas 3 --partitions {partitions}"));
     site.ok("sql -c 'CREATE TABLE r (id int PRIMARY KEY, v int); CREATE SCHEMA made'");
     for command in [
         "queue create q",
@@ -246,8 +251,9 @@ fn run(seed: u64, rounds: u64) {
         if (model.random)(3) > 0 {
             model.merge(at);
         }
-        model.compare();
+        model.compare(TABLES);
     }
+    model.compare(STANDARD_TABLES);
     for outcome in ["merged", "resolved", "killed"] {
         assert!(model.seen.contains_key(outcome), "{:?}", model.seen);
     }
@@ -257,11 +263,13 @@ fn run(seed: u64, rounds: u64) {
 
 #[test]
 fn merges_and_rebases_follow_the_model() {
-    run(1, 25);
+    // This seed soon has both kinds of kill in a merge and in a rebase, and conflicts of each kind.
+    run(2, 17_854, 10);
 }
 
 #[test]
 #[ignore = "make test-long"]
 fn long_merges_and_rebases_follow_the_model() {
-    (2..=4).for_each(|seed| run(seed, 120));
+    run(4, 1, 25);
+    (2..=4).for_each(|seed| run(4, seed, 120));
 }

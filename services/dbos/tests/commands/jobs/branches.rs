@@ -3,16 +3,31 @@
 use super::Site;
 use super::sandbox::has_fuse;
 
-const SMALL: &str = "--nodes 1 --partitions 2 --durability memory";
+pub const SMALL: &str = "--nodes 1 --partitions 2 --durability memory";
 
 #[test]
 fn rows_merge_under_the_constraints_of_today() {
-    Site::up("").play("branch_rows");
+    // The transcript sizes its large transaction by this setting.
+    let site = Site::empty();
+    site.ok(&format!("cluster up {SMALL}"));
+    site.sh("sed -i 's/^locks_max = .*/locks_max = 12500/' ../dbos/default/node-1/config.toml");
+    site.ok("cluster restart 1");
+    site.ok("up --no-dashboard");
+    site.play("branch_rows");
+    site.play("branch_scans");
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn long_rows_merge_and_scans_are_cached_on_a_default_cluster() {
+    let site = Site::up("");
+    site.play("branch_rows");
+    site.play("branch_scans");
 }
 
 #[test]
 fn changes_of_the_schema_merge_with_their_rows() {
-    Site::up("--nodes 1").play("branch_schema");
+    Site::up("--nodes 1 --partitions 2").play("branch_schema");
 }
 
 #[test]
@@ -44,6 +59,12 @@ fn a_branch_gives_nobody_more_rights() {
 
 #[test]
 fn branches_survive_restarts_and_follow_erasures() {
+    Site::up("--nodes 1 --partitions 2").play("branch_life");
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn long_branches_survive_restarts_and_follow_erasures_on_three_nodes() {
     Site::up("--partitions 2").play("branch_life");
 }
 
@@ -87,8 +108,8 @@ fn statements(seed: u64, count: usize) -> String {
     (0..count).map(&mut one).collect::<String>() + "COMMIT;\n"
 }
 
-fn compare_with_copy(seed: u64, count: usize) {
-    let site = Site::up("");
+fn compare_with_copy(flags: &str, seed: u64, count: usize) {
+    let site = Site::up(flags);
     for (offset, name) in (0..).zip(["before.sql", "first.sql", "trunk.sql", "second.sql"]) {
         site.write(name, &statements(4 * seed + offset, count));
     }
@@ -97,11 +118,12 @@ fn compare_with_copy(seed: u64, count: usize) {
 
 #[test]
 fn a_branch_behaves_as_a_restored_copy_does() {
-    compare_with_copy(0, 400);
+    compare_with_copy(SMALL, 0, 250);
 }
 
 #[test]
 #[ignore = "make test-long"]
 fn long_branches_behave_as_restored_copies_do() {
-    (1..=5).for_each(|seed| compare_with_copy(seed, 2000));
+    compare_with_copy("", 0, 400);
+    (1..=5).for_each(|seed| compare_with_copy("", seed, 2000));
 }

@@ -6,8 +6,7 @@ use super::{Process, Site};
 impl Site {
     /// All services, and the workers n1 and n2 with 4 processors each.
     pub(super) fn of_two_workers() -> (Self, [Process; 2]) {
-        let site = Self::new(1);
-        site.ok("install");
+        let site = Self::installed(1, "install");
         let workers = [1, 2].map(|n| {
             let mut command = site.command(&format!(
                 "worker --worker-name n{n} --cpus 4 --memory 4G --resource gpu=2"
@@ -22,24 +21,20 @@ impl Site {
     }
 }
 
+/// The first transcript expects the first job ids.
 #[test]
-fn an_owner_steers_its_jobs() {
-    Site::of_two_workers().0.play("controls");
+fn an_owner_steers_its_jobs_and_services_follow_their_rules() {
+    let (site, _workers) = Site::of_two_workers();
+    site.play("controls");
+    site.play("rules");
 }
 
+/// The first transcript expects the first job ids.
 #[test]
-fn tasks_get_signals_input_and_terminals() {
-    Site::of_two_workers().0.play("task_controls");
-}
-
-#[test]
-fn services_and_schedules_follow_their_rules() {
-    Site::of_two_workers().0.play("rules");
-}
-
-#[test]
-fn an_old_version_finishes_its_workflows() {
-    Site::of_two_workers().0.play("old_version");
+fn tasks_get_signals_and_input_and_an_old_version_finishes_its_workflows() {
+    let (site, _workers) = Site::of_two_workers();
+    site.play("task_controls");
+    site.play("old_version");
 }
 
 #[test]

@@ -27,7 +27,8 @@ for before in "${@:3}"; do
 done
 setsid sleep 600 &
 echo "$DBOS_TASK_INDEX $DBOS_ATTEMPT" >> "started-$1"
-until [ -e "$2" ]; do sleep 0.1; done
+exec 7<> <(:) # Nothing arrives here, so `read` pauses without starting a process.
+until [ -e "$2" ]; do read -rt 0.1 -u 7; done
 touch "done-$1-$DBOS_TASK_INDEX"
 "#;
 

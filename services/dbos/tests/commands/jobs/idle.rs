@@ -5,9 +5,9 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use testkit::{Home, wait_until, wait_within};
+use testkit::{wait_until, wait_within};
 
-use super::Site;
+use super::{Site, wait_slowly};
 
 /// A round of usage samples, and two leases of a worker of `dbos task`.
 const WINDOW: Duration = Duration::from_secs(10);
@@ -42,8 +42,7 @@ fn statements(site: &Site) -> u64 {
 
 #[test]
 fn an_idle_cluster_writes_nothing_and_its_workers_survive_their_leader() {
-    let site = Site { home: Home::new() };
-    std::fs::create_dir(site.path("")).unwrap();
+    let site = Site::empty();
     site.ok("up");
     // The samples of a minute are written when it ends, so not every window is empty.
     wait_within(WINDOW * 18, "a window without a write", || {
@@ -71,7 +70,7 @@ fn quiet_workers_count_as_alive_until_they_fall_silent() {
     let site = Site::new(1);
     let first = site.worker("--cpus 1 --id 1");
     let second = site.worker("--cpus 1 --id 2");
-    wait_until("all to be quiet", || value(&site, QUIET) == "2 2");
+    wait_slowly("all to be quiet", || value(&site, QUIET) == "2 2");
     // A worker of the previous release reaps, and claims an id, with these calls.
     std::thread::sleep(WINDOW + Duration::from_secs(1));
     value(&site, "SELECT sched.tick(0), sched_reap(0, 5)");
@@ -83,18 +82,18 @@ fn quiet_workers_count_as_alive_until_they_fall_silent() {
     value(&site, "SELECT sched_submit(0, 1, 'true')");
     site.ok("task wait 1");
     site.ok("run -- true");
-    wait_until("all to be quiet again", || value(&site, QUIET) == "2 2");
+    wait_slowly("all to be quiet again", || value(&site, QUIET) == "2 2");
 
     // A suspended worker's connections stay open.
     first.signal(Signal::STOP);
     let removed = "SELECT (SELECT count(*) FROM sched.worker WHERE state = 'lost') \
                    || ' ' || (SELECT count(*) FROM worker)";
-    wait_until("its removal", || value(&site, removed) == "1 1");
+    wait_slowly("its removal", || value(&site, removed) == "1 1");
 
     // No worker is left to notice the last one.
-    wait_until("the other to be quiet", || value(&site, QUIET) == "1 1");
+    wait_slowly("the other to be quiet", || value(&site, QUIET) == "1 1");
     second.signal(Signal::STOP);
-    wait_until("the view", || value(&site, states) == "lost lost");
+    wait_slowly("the view", || value(&site, states) == "lost lost");
     assert_eq!(site.rows("task workers")[0]["state"], "lost");
     let job = site.submit("-- true");
     assert_eq!(site.show(job)["state"], "pending");

@@ -1,5 +1,7 @@
 //! Running work goes on while transactions stay open and while the journal is full.
 
+use std::time::Duration;
+
 use testkit::sql::{connect, eventually, query, state};
 use testkit::wait_until;
 use tokio_postgres::Client;
@@ -36,6 +38,8 @@ async fn open_transactions_kill_no_task() {
     let outlasted = format!(
         "SELECT last_seen > '{since}'::timestamptz + interval '11 s' FROM sched.worker WHERE pool = 0"
     );
+    // The condition cannot hold earlier.
+    tokio::time::sleep(Duration::from_secs(11)).await;
     eventually(&watcher, &outlasted, |is_past| is_past == "t").await;
     assert_eq!(site.rows("job workers")[0]["state"], "ready");
     query(&open, "COMMIT").await;
@@ -43,8 +47,8 @@ async fn open_transactions_kill_no_task() {
     site.ok(&format!("job wait {job}"));
 }
 
-fn with_small_journal() -> Site {
-    let site = Site::new(1);
+fn with_small_journal(install: &str) -> Site {
+    let site = Site::installed(1, install);
     let path = site.home.path().join("dbos/default/node-1/config.toml");
     let config = std::fs::read_to_string(&path).unwrap();
     let others: Vec<_> = config
@@ -65,8 +69,7 @@ async fn a_full_journal_lets_atomic_jobs_end_but_refuses_their_merges() {
     if !super::sandbox::has_fuse() {
         return;
     }
-    let site = with_small_journal();
-    site.ok("install");
+    let site = with_small_journal("install");
     let sql = session(&site, "dbos").await;
     query(
         &sql,
@@ -97,7 +100,7 @@ async fn a_full_journal_lets_atomic_jobs_end_but_refuses_their_merges() {
 
 #[tokio::test]
 async fn a_full_journal_refuses_only_new_work() {
-    let site = with_small_journal();
+    let site = with_small_journal("task install");
     let sql = session(&site, "dbos").await;
     let capture = "(dbos.provenance = 'write_data')";
     for table in ["job", "running", "attempt"] {
@@ -143,8 +146,7 @@ async fn a_full_journal_refuses_only_new_work() {
 
 #[tokio::test]
 async fn a_locked_out_role_loses_the_sessions_of_its_tasks() {
-    let site = Site::new(1);
-    site.ok("install --access-rules");
+    let site = Site::installed(1, "install --access-rules");
     let admin = session(&site, "dbos").await;
     query(&admin, "CREATE USER ann").await;
     let _worker = site.worker("--cpus 2");

@@ -29,6 +29,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -43,11 +44,22 @@ struct Site {
 struct Process(Child);
 
 impl Site {
-    fn new(nodes: u16) -> Self {
+    /// Starts no cluster.
+    fn empty() -> Self {
         let site = Self { home: Home::new() };
         fs::create_dir(site.path("")).unwrap();
+        site
+    }
+
+    fn new(nodes: u16) -> Self {
+        Self::installed(nodes, "task install")
+    }
+
+    /// A cluster without workers, in which the command `install` has run.
+    fn installed(nodes: u16, install: &str) -> Self {
+        let site = Self::empty();
         site.ok(&format!("cluster up --nodes {nodes} --partitions 2"));
-        site.ok("task install");
+        site.ok(install);
         site
     }
 
@@ -191,6 +203,18 @@ impl Drop for Process {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+/// As `wait_until`, with fewer checks. It is for a state that takes seconds to come, and then lasts.
+#[track_caller]
+fn wait_slowly(what: &str, mut condition: impl FnMut() -> bool) {
+    wait_until(what, || {
+        let holds = condition();
+        if !holds {
+            std::thread::sleep(Duration::from_millis(400));
+        }
+        holds
+    });
 }
 
 fn is_alive(pid: &str) -> bool {

@@ -1,16 +1,14 @@
 //! What tasks inherit, and how they start and stop.
 
-use std::fs;
 use std::time::Duration;
 
-use testkit::{Home, wait_until};
+use testkit::wait_until;
 
 use super::Site;
 
 #[test]
 fn tasks_inherit_no_stray_state_and_stop_in_good_order() {
-    let site = Site { home: Home::new() };
-    fs::create_dir(site.path("")).unwrap();
+    let site = Site::empty();
     site.sh(
         "ulimit -Sn 900; trap '' QUIT; flock lock dbos up --nodes 1 --partitions 2 --no-dashboard",
     );

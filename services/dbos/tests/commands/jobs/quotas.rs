@@ -1,8 +1,6 @@
 //! `dbos quota` on a cluster with the access rules.
 
-use testkit::wait_until;
-
-use super::Site;
+use super::{Site, wait_slowly};
 
 fn bad_quotas_are_refused(site: &Site, ann: &str) {
     site.assert_fails(
@@ -28,7 +26,7 @@ fn job_output_counts(site: &Site, bob: &str) {
                   ARRAY[repeat('x', 500000)::bytea], 1000000)";
     site.write("output.sql", output);
     site.ok("sql -f output.sql");
-    wait_until("the output counts beside bob's file", || {
+    wait_slowly("the output counts beside bob's file", || {
         let is_counted = |row: &serde_json::Value| row["used"].as_i64() > Some(900_000);
         site.rows(&format!("quota {bob}")).iter().any(is_counted)
     });
@@ -38,8 +36,7 @@ fn job_output_counts(site: &Site, bob: &str) {
 
 #[test]
 fn storage_counts_tables_files_and_queues_together() {
-    let site = Site::new(1);
-    site.ok("install --access-rules");
+    let site = Site::installed(1, "install --access-rules");
     site.ok("up --no-dashboard");
     site.ok("sql -c 'CREATE USER ann; CREATE USER bob; CREATE SCHEMA AUTHORIZATION ann'");
     let [ann, bob] = ["ann", "bob"].map(|role| {
@@ -65,7 +62,7 @@ fn storage_counts_tables_files_and_queues_together() {
         "dbos sql {ann} -c \"SELECT mq.send('q', repeat('x', 400000)::bytea)\""
     ));
     let insert = format!("sql {ann} -c 'INSERT INTO t VALUES (1)'");
-    wait_until("ann is over her quota", || {
+    wait_slowly("ann is over her quota", || {
         site.run(&insert).code != Some(0)
     });
     for write in [
@@ -90,14 +87,14 @@ fn storage_counts_tables_files_and_queues_together() {
     site.ok(&format!("fs {ann} mv /data /old"));
     site.ok(&format!("fs {ann} rm /old"));
     site.ok(&format!("queue {ann} receive --ack q"));
-    wait_until("ann has room again", || site.run(&insert).code == Some(0));
+    wait_slowly("ann has room again", || site.run(&insert).code == Some(0));
     site.ok(&format!("queue {ann} send q hi"));
 
     job_output_counts(&site, &bob);
     site.ok("quota set ann --storage none --cpus none");
     assert!(site.rows("quota").is_empty());
     let triggers = "sql -c \"SELECT tgname FROM pg_trigger WHERE tgname LIKE 'require_storage%'\"";
-    wait_until("the triggers are gone", || {
+    wait_slowly("the triggers are gone", || {
         !site.ok(triggers).contains("require")
     });
 }

@@ -10,7 +10,9 @@ fn memory_means_the_resident_memory_of_all_processes() {
     let site = Site::new(1);
     let _worker = site.worker("");
     let python = |code: &str| {
-        format!("run --memory 64M -- python3 -c 'import mmap, os, threading, time; {code}'")
+        format!(
+            "run --memory 64M -- /usr/bin/python3 -c 'import mmap, os, threading, time; {code}'"
+        )
     };
     site.ok(&python("m = mmap.mmap(-1, 1 << 30); [threading.Thread(target=time.sleep, args=[0.5]).start() for _ in range(64)]"));
     // Pages that processes share count once.

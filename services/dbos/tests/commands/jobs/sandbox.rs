@@ -8,7 +8,8 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
-use testkit::{Home, wait_until};
+use rustix::process::Signal;
+use testkit::wait_until;
 
 use super::sandbox_system::a_task_sees_only_what_any_user_may_read;
 use super::{Process, Site};
@@ -26,8 +27,7 @@ pub fn has_fuse() -> bool {
 
 /// A secure cluster with the user ann. Returns her `--target`.
 pub fn secure(start: &str) -> (Site, String) {
-    let site = Site { home: Home::new() };
-    fs::create_dir(site.path("")).unwrap();
+    let site = Site::empty();
     site.ok(&format!(
         "{start} --secure --nodes 1 --partitions 2 --durability memory"
     ));
@@ -67,9 +67,34 @@ fn worker(site: &Site, uid: Option<u32>) -> Process {
     worker
 }
 
-fn check_reach(uid: Option<u32>) {
-    let (site, ann) = secure("cluster up");
-    let worker = worker(&site, uid);
+/// Runs a paragraph of `sandbox_reach.txt` as one task. Returns the lines with another result.
+fn wrong_reaches(site: &Site, run: &str, paragraph: &str) -> Vec<String> {
+    let cases: Vec<Vec<&str>> = paragraph
+        .lines()
+        .map(|line| line.splitn(3, " | ").collect())
+        .collect();
+    let options = cases[0][1];
+    let mut script = String::new();
+    for case in &cases {
+        assert_eq!(case[1], options, "{paragraph}");
+        script += &format!(
+            "if {{ {}; }} >&2; then echo yes; else echo no; fi\n",
+            case[2]
+        );
+    }
+    let script = shlex::try_quote(&script).unwrap();
+    let ended = site.run(&format!("{run} {options} -- sh -c {script}"));
+    let mut results = ended.stdout.lines();
+    cases
+        .iter()
+        .filter(|case| results.next() != Some(case[0].trim()))
+        .map(|case| format!("{case:?}: {ended:?}"))
+        .collect()
+}
+
+/// Starts a worker of this user. Afterwards the worker, ann's rule and the files are gone.
+fn check_reach(site: &Site, ann: &str, uid: Option<u32>) {
+    let mut worker = worker(site, uid);
     site.sh("umask 0; mkdir open other; touch open/file other/file; ln -s ../other open/link; chmod a+rX .. . wrk wrk/ca.crt");
     site.assert_fails(
         &format!("run {ann} --sandbox -- true"),
@@ -91,19 +116,8 @@ fn check_reach(uid: Option<u32>) {
     let run = format!(
         "run {ann} --no-env --env PATH=/usr/bin:/bin --env W={own} --env PORT={port} --env WORKER={pid} --env KEY={key}"
     );
-    let mut wrong = Vec::new();
-    for line in include_str!("sandbox_reach.txt").lines() {
-        if let [expected, options, script] = line.splitn(3, " | ").collect::<Vec<_>>()[..] {
-            let script = format!("if {{ {script}; }} >&2; then echo yes; else echo no; fi");
-            let ended = site.run(&format!(
-                "{run} {options} -- sh -c {}",
-                shlex::try_quote(&script).unwrap()
-            ));
-            wrong.extend(
-                (ended.stdout.trim() != expected.trim()).then(|| format!("{line}: {ended:?}")),
-            );
-        }
-    }
+    let paragraphs = include_str!("sandbox_reach.txt").split("\n\n").skip(1);
+    let wrong = Vec::from_iter(paragraphs.flat_map(|lines| wrong_reaches(site, &run, lines)));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     for grant in [
         "--allow-read other",
@@ -118,10 +132,14 @@ fn check_reach(uid: Option<u32>) {
         127,
         "cannot write",
     );
-    let url = a_renewed_key_stays_hidden(&site, &ann, key.trim(), uid);
+    let url = a_renewed_key_stays_hidden(site, ann, key.trim(), uid);
     if let Some(uid) = uid {
-        a_task_sees_only_what_any_user_may_read(&site, &url, uid, &ann);
+        a_task_sees_only_what_any_user_may_read(site, &url, uid, ann);
     }
+    worker.signal(Signal::TERM);
+    worker.exit_code();
+    site.ok("job sandbox ann --remove");
+    site.sh("rm -r open other socket");
 }
 
 /// Returns the worker's URL.
@@ -139,13 +157,12 @@ fn a_renewed_key_stays_hidden(site: &Site, ann: &str, key: &str, uid: Option<u32
 }
 
 #[test]
-fn a_task_reaches_only_what_it_was_granted() {
-    check_reach(None);
-}
-
-#[test]
-fn a_worker_that_is_not_root_confines_its_tasks_too() {
-    check_reach(is_root().then_some(UNPRIVILEGED));
+fn a_task_reaches_only_what_it_was_granted_even_if_its_worker_is_not_root() {
+    let (site, ann) = secure("cluster up");
+    check_reach(&site, &ann, None);
+    if is_root() {
+        check_reach(&site, &ann, Some(UNPRIVILEGED));
+    }
 }
 
 #[test]

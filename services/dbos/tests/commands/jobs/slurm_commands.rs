@@ -25,14 +25,12 @@ fn what_differs_from_slurm_is_refused_or_exact() {
     play("slurm_own");
 }
 
+/// The first transcript expects the first job ids.
 #[test]
-fn limits_directives_and_the_ends_of_ranks_take_effect() {
-    play("slurm_input");
-}
-
-#[test]
-fn arrays_span_nodes_and_dependencies_name_their_tasks() {
-    play("slurm_arrays");
+fn arrays_limits_directives_and_the_ends_of_ranks_take_effect() {
+    let (site, _workers) = Site::of_two_workers();
+    site.play_with("slurm_arrays", "slurm.sh", OURS);
+    site.play_with("slurm_input", "slurm.sh", OURS);
 }
 
 #[test]

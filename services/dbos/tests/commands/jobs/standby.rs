@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use testkit::{Home, LocalPostgres, wait_until};
+use testkit::{LocalPostgres, wait_until};
 
 use super::Site;
 
@@ -40,8 +40,7 @@ fn assert_nothing_is_lost(site: &Site, url: &str, acknowledged: &[(usize, String
 
 #[test]
 fn a_promoted_standby_has_all_acknowledged_work_and_the_worker_follows() {
-    let site = Site { home: Home::new() };
-    std::fs::create_dir(site.path("")).unwrap();
+    let site = Site::empty();
     site.write("input", "content");
     let primary = testkit::postgres(&[]);
     let standby = LocalPostgres::start_standby(&primary).unwrap();

@@ -4,8 +4,6 @@
 use std::fs;
 use std::path::Path;
 
-use testkit::Home;
-
 use super::Site;
 
 fn matches(pattern: &str, text: &str) -> bool {
@@ -35,8 +33,7 @@ fn without_sandbox_warnings(expected: &str, found: &str) -> String {
 impl Site {
     /// A cluster with all services and workers.
     pub(super) fn up(flags: &str) -> Self {
-        let site = Self { home: Home::new() };
-        fs::create_dir(site.path("")).unwrap();
+        let site = Self::empty();
         site.ok(&format!("up --no-dashboard {flags}"));
         site
     }

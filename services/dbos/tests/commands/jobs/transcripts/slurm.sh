@@ -1,9 +1,10 @@
 # The functions of the transcripts that use only Slurm's commands.
-# Waits until a shell line succeeds.
+# Waits until a shell line succeeds. The pauses grow, because each try starts programs.
 await() {
-    for _ in $(seq 300); do
+    local try
+    for try in {1..120}; do
         eval "$1" >/dev/null 2>&1 && return
-        sleep 0.2
+        sleep "0.$((try < 7 ? try : 7))"
     done
     return 1
 }
