@@ -169,8 +169,6 @@ async fn join(scheduler: &Scheduler, options: &Options) -> Result<()> {
     if scheduler.expire_if_silent(key, worker_id, silence).await? {
         tokio::time::sleep(PULLS_END).await;
     }
-    // A service that was installed by an earlier version says so before it gives a task.
-    scheduler.heartbeat(key, worker_id, None).await?;
     if scheduler.join(&options.registration).await? {
         return Ok(());
     }

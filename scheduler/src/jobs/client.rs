@@ -237,15 +237,7 @@ impl Jobs {
     async fn oldest_request(&self) -> Result<Vec<Value>> {
         let sql = "SELECT requested_at, job_id FROM sched.request WHERE pool = $1 \
                    ORDER BY requested_at, job_id LIMIT 1";
-        self.query_if_migrated(sql, &[]).await
-    }
-
-    /// As [`Jobs::query`]. There are no rows if the service does not have the table yet.
-    async fn query_if_migrated(&self, sql: &str, params: Params<'_>) -> Result<Vec<Value>> {
-        match self.query(sql, params).await {
-            Err(error) if is_not_installed(&error) => Ok(Vec::new()),
-            rows => rows,
-        }
+        self.query(sql, &[]).await
     }
 
     /// The id under which Slurm's commands show a job that has just been submitted.
@@ -274,7 +266,7 @@ impl Jobs {
         let mut found = BTreeMap::new();
         for chunk in keys.chunks(IDS_PER_QUERY) {
             let (job_ids, indexes): (Vec<i64>, Vec<i64>) = chunk.iter().copied().unzip();
-            let rows = self.query_if_migrated(sql, &[&job_ids, &indexes]).await?;
+            let rows = self.query(sql, &[&job_ids, &indexes]).await?;
             found.extend(rows.iter().filter_map(|row| {
                 let key = row["job_id"].as_i64().zip(row["task_index"].as_i64());
                 key.zip(row["id"].as_i64())
@@ -287,7 +279,7 @@ impl Jobs {
     pub async fn slurm_id_holder(&self, id: i64) -> Result<Option<(i64, Option<i64>)>> {
         let sql = "SELECT job_id, nullif(task_index, -1) AS task_index FROM sched.slurm_id \
                    WHERE pool = $1 AND id = $2";
-        let row = self.query_if_migrated(sql, &[&id]).await?.pop();
+        let row = self.query(sql, &[&id]).await?.pop();
         Ok(row.and_then(|row| Some((row["job_id"].as_i64()?, row["task_index"].as_i64()))))
     }
 

@@ -12,8 +12,7 @@ use super::{connect, failure};
 
 /// It leaves out the specification, which holds the environment.
 const SCHEDULES: &str = "SELECT name, schedule, time_zone, next_at IS NULL AS paused, next_at, \
-    last_job_id, error, spec -> 'command' AS command, to_jsonb(c) -> 'overlap' AS overlap, \
-    to_jsonb(c) -> 'missed' AS missed FROM sched.cron c \
+    last_job_id, error, spec -> 'command' AS command, overlap, missed FROM sched.cron \
     WHERE pool = $1 AND ($2::text IS NULL OR name = $2) ORDER BY name";
 
 pub async fn run(command: CronCommand, args: &PoolArgs) -> Result<()> {
