@@ -66,7 +66,7 @@ url, schema = sys.argv[1:]
 DBOS(config={"name": "sample", "system_database_url": url, "dbos_system_schema": schema})
 DBOS.listen_queues(["served"])
 DBOS.launch()
-DBOS.register_queue("served", polling_interval_sec=0.05)
+DBOS.register_queue("served", polling_interval_sec=0.25)
 DBOS.register_queue("parked")
 for line in sys.stdin:
     name, *arguments = json.loads(line)

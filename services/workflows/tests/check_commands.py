@@ -9,6 +9,7 @@ URL names any database of a server that has no workflow tables. For Go and Java,
 names the folder that scripts/build/transact.sh has filled.
 """
 
+import functools
 import json
 import os
 import subprocess
@@ -55,10 +56,17 @@ def dbos(*args, url=URL):
     return subprocess.run(command, capture_output=True, text=True)
 
 
+@functools.cache
+def connection():
+    """Opened at its first use, because the application creates the database."""
+    opened = psycopg.connect(URL, autocommit=True, row_factory=dict_row)
+    unittest.addModuleCleanup(opened.close)
+    return opened
+
+
 def query(sql, *params):
-    with psycopg.connect(URL, autocommit=True, row_factory=dict_row) as connection:
-        cursor = connection.execute(sql.replace("$.", f'"{SCHEMA}".'), params)
-        return cursor.fetchall() if cursor.description else None
+    cursor = connection().execute(sql.replace("$.", f'"{SCHEMA}".'), params)
+    return cursor.fetchall() if cursor.description else None
 
 
 def snapshot(workflow_id, prefix):
@@ -113,7 +121,7 @@ class Commands(unittest.TestCase):
         deadline = time.monotonic() + PATIENCE_S
         while not condition():
             self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.05)
+            time.sleep(0.2)
 
     def status(self, workflow_id):
         return self.rows("show", workflow_id)[0]["status"]

@@ -2,9 +2,12 @@
 
 Each execution of a step appends `WORKFLOW STEP TOKEN EXECUTOR` to the file `steps`, and returns
 its random token. The file `started` lists the workflows whose start was acknowledged.
+
+usage: python executor.py STEP_SECONDS
 """
 
 import os
+import sys
 import threading
 import time
 import traceback
@@ -16,6 +19,8 @@ from sqlalchemy import text
 
 URL = os.environ["DBOS_SYSTEM_DATABASE_URL"]
 INSTANCE = os.environ["DBOS_INSTANCE"]
+STEP_S = float(sys.argv[1])
+POLL_S = 2 * STEP_S
 
 migrate(URL)
 serializer = DBOSPortableJSONSerializer()
@@ -32,7 +37,7 @@ def append(name, line):
 def step(number, is_held):
     token = uuid.uuid4().hex
     append("steps", f"{DBOS.workflow_id} {number} {token} {DBOS.executor_id}")
-    time.sleep(0.05)
+    time.sleep(STEP_S)
     while is_held and not os.path.exists("stop"):
         time.sleep(0.1)
     return token
@@ -56,13 +61,13 @@ def feed(start):
         while not os.path.exists("stop"):
             handle = start()
             append("started", handle.workflow_id)
-            handle.get_result(polling_interval_sec=0.1)
+            handle.get_result(polling_interval_sec=POLL_S)
     except Exception:
         append("errors", traceback.format_exc())
 
 
 DBOS.launch()
-queue = DBOS.register_queue("flows", global_concurrency=8, polling_interval_sec=0.1)
+queue = DBOS.register_queue("flows", global_concurrency=8, polling_interval_sec=POLL_S)
 # This workflow is unfinished whenever its executor is killed.
 with SetWorkflowID(f"held-{INSTANCE}"):
     DBOS.start_workflow(flow, True)

@@ -14,6 +14,7 @@ use ipc::Messages;
 use rustix::process::{Pid, Signal, kill_process};
 use scheduler::{Policy, Registration, Scheduler};
 use serde_json::Value;
+use testkit::sql::{connect, eventually};
 use testkit::{LocalCluster, wait_for};
 use tokio::task::JoinHandle;
 
@@ -349,6 +350,10 @@ impl Told {
         );
     }
 
+    fn set_paced(&self, is_paced: bool) {
+        self.is_paced.store(is_paced, Ordering::Relaxed);
+    }
+
     /// Waits until the clients have gone through all keys several times.
     fn await_progress(&self) {
         let acknowledged = || self.acknowledged.lock().unwrap().len();
@@ -393,7 +398,7 @@ async fn work(client: Client, told: Arc<Told>) {
             told.note(number, messages.send(key, 0, &number.to_be_bytes()).await);
         }
         if told.is_paced.load(Ordering::Relaxed) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            tokio::time::sleep(Duration::from_millis(40)).await;
         }
     }
 }
@@ -432,7 +437,9 @@ fn what_was_acknowledged_is_there_once_after_every_node_was_killed() {
             cluster.dbos(&["cluster", "kill", node]).unwrap();
             // Work goes on with a node down.
             told.await_progress();
+            told.set_paced(true);
             let output = cluster.dbos(&["cluster", "restart", node]).unwrap();
+            told.set_paced(false);
             assert!(output.contains("is running"), "{output}");
         }
         told.await_progress();
@@ -460,7 +467,7 @@ fn nodes_come_and_go_while_clients_work() {
     let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "4"]).unwrap();
     runtime().block_on(async {
         let (first, told, workers) = begin(&cluster).await;
-        told.is_paced.store(true, Ordering::Relaxed);
+        told.set_paced(true);
         told.await_progress();
         let refused = |args: &[&str]| cluster.dbos(args).unwrap_err().to_string();
         let error = refused(&["cluster", "add", "2"]);
@@ -498,24 +505,42 @@ fn nodes_come_and_go_while_clients_work() {
 
 #[test]
 fn a_rolling_restart_fails_nothing() {
+    restart_under_load(true);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_a_rolling_restart_fails_nothing_under_full_load() {
+    restart_under_load(false);
+}
+
+fn restart_under_load(is_paced: bool) {
+    let flags = if is_paced {
+        " --accounts 1000 --rate 50"
+    } else {
+        ""
+    };
     let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "4"]).unwrap();
     runtime().block_on(async {
         let (first, told, workers) = begin(&cluster).await;
+        told.set_paced(is_paced);
         // Beside them transfers, half of them between partitions; the total is checked at the end.
-        let transfers = "bench txn --multi-partition 0.5 --in-flight 4 --duration 20s --json";
+        let transfers =
+            format!("bench txn --multi-partition 0.5 --in-flight 4 --duration 20s --json{flags}");
         let transfers = cluster
             .command(&transfers.split(' ').collect::<Vec<_>>())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        tokio::time::sleep(Duration::from_secs(3)).await;
+        let moved = "SELECT min(balance) < max(balance) FROM bench_account";
+        eventually(&connect(&cluster.url(1)).await, moved, |is_so| is_so == "t").await;
         let output = cluster.dbos(&["cluster", "restart", "--rolling"]).unwrap();
         assert_eq!(output.matches("restarted in").count(), 3, "{output}");
-        let transfers = transfers.wait_with_output().unwrap();
-        assert!(transfers.status.success(), "{transfers:?}");
         told.await_progress();
         end(&told, workers).await;
+        let transfers = transfers.wait_with_output().unwrap();
+        assert!(transfers.status.success(), "{transfers:?}");
         told.nothing_failed();
         check(&first, &told).await;
     });

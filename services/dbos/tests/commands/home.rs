@@ -6,6 +6,7 @@ use std::process::{Child, Command, Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use testkit::wait_until;
 
 /// A home of its own; all its clusters go with it.
 struct Home(testkit::Home);
@@ -174,17 +175,21 @@ fn an_interrupted_restart_leaves_no_node_stopped() {
     // While a statement runs, the node does not end at once.
     let mut client = sql("SELECT spin()").spawn().unwrap();
     let statements = "SELECT query FROM dbos.statements";
-    let running = || sql(statements).output().unwrap().stdout;
-    while !String::from_utf8(running())
-        .unwrap()
-        .contains("SELECT spin()")
-    {}
+    wait_until("the statement runs", || {
+        let running = sql(statements).output().unwrap().stdout;
+        String::from_utf8_lossy(&running).contains("SELECT spin()")
+    });
+    let node = std::fs::read_to_string(home.path().join("dbos/one/node-1/pid")).unwrap();
+    let node = Pid::from_raw(node.trim().parse().unwrap()).unwrap();
     let mut restart = home.command(&["cluster", "restart", "1", "--name", "one"]);
     let mut restart = restart.spawn().unwrap();
     let log = home.path().join("dbos/one/logs/node-1.log");
-    while !std::fs::read_to_string(&log).unwrap().contains(" stopping") {
+    wait_until("the node is stopping", || {
         assert!(restart.try_wait().unwrap().is_none(), "it ended");
-    }
+        std::fs::read_to_string(&log).unwrap().contains(" stopping")
+    });
+    // The node would otherwise occupy a processor until the command kills it.
+    kill_process(node, Signal::STOP).unwrap();
     kill_process(Pid::from_child(&restart), Signal::INT).unwrap();
     assert_eq!(restart.wait().unwrap().code(), Some(130));
     client.wait().unwrap();

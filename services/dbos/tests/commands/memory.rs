@@ -10,8 +10,12 @@ fn list(items: usize, item: impl Fn(usize) -> String) -> String {
     Vec::from_iter((0..items).map(item)).join(",")
 }
 
-/// Each with whether it must succeed alone. `scale` divides their sizes.
-fn statements(scale: usize) -> [(String, bool); 6] {
+/// So many clients send a statement at once.
+const CLIENTS: usize = 20;
+
+/// Each with whether it must succeed alone, and with its number of clients. `scale` divides their
+/// sizes. `few` clients send the smaller insert, and the query that spills.
+fn statements(scale: usize, few: usize) -> [(String, bool, usize); 6] {
     let ones = |items: usize| list(items / scale, |_| "1".into());
     let insert = |rows: usize| {
         format!(
@@ -30,17 +34,24 @@ fn statements(scale: usize) -> [(String, bool); 6] {
                 list(100, |n| format!("repeat('x', {})", 60_000_000 + n))
             ),
             false,
+            CLIENTS,
         ),
         (
             format!("SELECT 1 FROM t WHERE k IN ({})", ones(7_000_000)),
             false,
+            CLIENTS,
         ),
-        (format!("SELECT 1 WHERE 0 IN ({})", ones(700_000)), true),
-        (insert(300_000), true),
-        (insert(1_100_000), true),
+        (
+            format!("SELECT 1 WHERE 0 IN ({})", ones(700_000)),
+            true,
+            CLIENTS,
+        ),
+        (insert(300_000), true, few),
+        (insert(1_100_000), true, CLIENTS),
         (
             format!("SELECT count(*) FROM jsonb_array_elements({json})"),
             false,
+            few,
         ),
     ]
 }
@@ -82,16 +93,16 @@ fn cluster_within(limit_mib: u64, nodes: u16, partitions: u16) -> Home {
     home
 }
 
-/// Runs each statement alone and twenty times at once, through the first node.
-async fn nodes_stay_within(limit_mib: u64, nodes: u16, scale: usize) {
+/// Runs each statement alone and many times at once, through the first node.
+async fn nodes_stay_within(limit_mib: u64, nodes: u16, scale: usize, few: usize) {
     let home = cluster_within(limit_mib, nodes, 4);
     let url = format!("postgres://dbos@127.0.0.1:{}/dbos", home.port());
-    let clients = join_all((0..20).map(|_| connect(&url))).await;
+    let clients = join_all((0..CLIENTS).map(|_| connect(&url))).await;
     query(&clients[0], "CREATE TABLE t (k int PRIMARY KEY, v text)").await;
     let failovers = "SELECT count(*) FROM dbos.events WHERE kind = 'failover'";
     let before = query(&clients[0], failovers).await;
-    for (sql, fits) in statements(scale) {
-        for count in [1, 20] {
+    for (sql, fits, many) in statements(scale, few) {
+        for count in [1, many] {
             query(&clients[0], "TRUNCATE t").await;
             let results = join_all(
                 clients[..count]
@@ -137,17 +148,23 @@ fn assert_resident_within(home: &Home, limit_mib: u64) {
 
 #[tokio::test]
 async fn a_node_stays_within_its_memory() {
-    nodes_stay_within(1024, 1, 16).await;
+    nodes_stay_within(1024, 1, 16, 4).await;
+}
+
+#[tokio::test]
+#[ignore = "long: make test-long"]
+async fn long_a_node_stays_within_its_memory_when_all_clients_send_each_statement() {
+    nodes_stay_within(1024, 1, 16, CLIENTS).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes, and needs the machine for itself"]
 async fn long_three_nodes_of_4_gib_keep_their_leaders() {
-    nodes_stay_within(4096, 3, 1).await;
+    nodes_stay_within(4096, 3, 1, CLIENTS).await;
 }
 
-/// Fills all caches and queues of a node.
-async fn caches_stay_within(limit_mib: u64, partitions: u16, seconds: u32) {
+/// Fills all caches and queues of a node. Without `flags`, a benchmark tries four concurrencies.
+async fn caches_stay_within(limit_mib: u64, partitions: u16, seconds: u32, flags: &str) {
     let home = cluster_within(limit_mib, 1, partitions);
     let client = connect(&format!("postgres://dbos@127.0.0.1:{}/dbos", home.port())).await;
     query(&client, "CREATE TABLE t (k int PRIMARY KEY, v text)").await;
@@ -157,16 +174,16 @@ async fn caches_stay_within(limit_mib: u64, partitions: u16, seconds: u32) {
         query(&client, &format!("INSERT INTO t {rows}")).await;
     }
     for load in [
-        "sched --keep-rows",
-        "ipc --shape send-receive",
-        "fs --shape write",
+        &format!("sched --keep-rows {flags}"),
+        &format!("ipc --shape send-receive {flags}"),
+        &format!("fs --shape write {flags}"),
         "fs --shape seq-write --in-flight 8",
     ] {
         for _ in 0..2 {
             query(&client, "SELECT count(*), max(v) FROM t").await;
         }
         let command = format!("bench {load} --duration {seconds}s");
-        home.dbos(&Vec::from_iter(command.split(' ')));
+        home.dbos(&Vec::from_iter(command.split_whitespace()));
     }
     let uses = "SELECT string_agg(name || ' ' || (bytes >> 10), ', ') FROM dbos.memory_uses";
     println!("KiB: {}", query(&client, uses).await);
@@ -177,7 +194,7 @@ async fn caches_stay_within(limit_mib: u64, partitions: u16, seconds: u32) {
 
 #[tokio::test]
 async fn caches_stay_within_a_small_budget_on_64_partitions() {
-    caches_stay_within(376, 64, 2).await;
+    caches_stay_within(376, 64, 2, "--in-flight 64").await;
 }
 
 #[tokio::test]
@@ -186,7 +203,7 @@ async fn long_caches_stay_within_the_smallest_budget() {
     for partitions in [4, 64] {
         // The smallest that the manual allows.
         let limit_mib = 256 + 4 * u64::from(partitions - 4);
-        caches_stay_within(limit_mib, partitions, 20).await;
+        caches_stay_within(limit_mib, partitions, 20, "").await;
     }
 }
 

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::fmt::Debug;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, BufRead, BufReader, Write};
+use std::ops::RangeInclusive;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -357,12 +358,23 @@ pub fn names(dir: impl AsRef<Path>) -> Vec<String> {
 
 /// Bytes whose period is a prime, so that a misplaced block shows.
 pub fn pattern(length: usize) -> Vec<u8> {
-    (0..length).map(|at| (at % 251) as u8 + 1).collect()
+    cycle(1..=251, length)
+}
+
+/// Repeats `period`. Tests are not optimised, so a loop over each byte would take seconds.
+pub fn cycle(period: RangeInclusive<u8>, length: usize) -> Vec<u8> {
+    let period = Vec::from_iter(period);
+    let mut bytes = period.repeat(length.div_ceil(period.len()));
+    bytes.truncate(length);
+    bytes
 }
 
 /// As `assert_eq!`, but prints only the first difference.
 #[track_caller]
 pub fn assert_same(found: &[u8], expected: &[u8]) {
+    if found == expected {
+        return;
+    }
     assert_eq!(found.len(), expected.len(), "the lengths differ");
     let difference = found.iter().zip(expected).position(|(a, b)| a != b);
     assert_eq!(difference, None, "the contents differ at this offset");

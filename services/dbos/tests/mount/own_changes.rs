@@ -76,12 +76,12 @@ fn describe(root: &Path) -> (BTreeMap<PathBuf, String>, BTreeMap<PathBuf, String
     (all, times)
 }
 
-fn compare(flags: &[&str]) {
+fn compare(flags: &[&str], rounds: u32) {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
     let (mount, local, mut random) = (system.mount_with(flags), public_dir(), Random(55));
-    for round in 0..6 {
+    for round in 0..rounds {
         let roots =
             [mount.root(), local.path().to_owned()].map(|root| root.join(round.to_string()));
         roots.iter().for_each(|root| fs::create_dir(root).unwrap());
@@ -121,10 +121,17 @@ fn compare(flags: &[&str]) {
 
 #[test]
 fn a_mount_knows_what_its_changes_have_stored() {
-    compare(&[]);
+    compare(&[], 2);
 }
 
 #[test]
 fn a_mount_with_write_back_knows_what_its_changes_will_store() {
-    compare(&["--write-back"]);
+    compare(&["--write-back"], 2);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_a_mount_knows_its_changes_in_many_rounds() {
+    compare(&[], 12);
+    compare(&["--write-back"], 12);
 }

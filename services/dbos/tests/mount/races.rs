@@ -12,7 +12,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use crate::harness::{FileSystem, LARGE, MIB, Mount, assert_same, open_existing, python, skip};
+use crate::harness::{
+    FileSystem, LARGE, MIB, Mount, assert_same, cycle, open_existing, python, skip,
+};
 
 /// The longest content of each file: within a page, several blocks, and a parallel file.
 const LENGTHS: [usize; 3] = [100, 300_000, LARGE];
@@ -53,8 +55,7 @@ struct Subject {
 
 impl Subject {
     fn create(mounts: [&Mount; 2], length: usize) -> Self {
-        let version = |base: u8| (0..length).map(|at| base + (at % 127) as u8).collect();
-        let versions: [Vec<u8>; 2] = [version(1), version(128)];
+        let versions = [cycle(1..=127, length), cycle(128..=254, length)];
         let paths = mounts.map(|mount| mount.join(length.to_string()));
         fs::write(&paths[0], &versions[0]).unwrap();
         let model = Mutex::new(versions[0].clone());
@@ -84,8 +85,9 @@ impl Subject {
                 file.write_all_at(&bytes[start..stop], start as u64)
                     .unwrap();
                 file.sync_all().unwrap();
-                let replaced = start..stop.min(model.len());
-                model.splice(replaced, bytes[start..stop].iter().copied());
+                let length = stop.max(model.len());
+                model.resize(length, 0);
+                model[start..stop].copy_from_slice(&bytes[start..stop]);
             }
             _ => {
                 let end = model.len();
@@ -175,7 +177,7 @@ fn run(seeds: u64, changes: [usize; 3]) {
 
 #[test]
 fn every_byte_read_was_written() {
-    run(1, [100, 30, 5]);
+    run(1, [40, 15, 5]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::thread;
+use std::time::Duration;
 
 use rustix::io::Errno;
 use testkit::wait_until;
@@ -19,8 +20,9 @@ fn wait_for_heartbeats(system: &FileSystem, seconds: u32) {
     let late = format!(
         "SELECT count(*) FROM fs.mount WHERE last_seen < '{start}'::timestamptz + interval '{seconds} seconds'"
     );
+    thread::sleep(Duration::from_secs(seconds.into()));
     wait_until("the heartbeats go on", || {
-        thread::sleep(std::time::Duration::from_millis(500));
+        thread::sleep(Duration::from_millis(500));
         system.sql(&late) == ["0"]
     });
 }

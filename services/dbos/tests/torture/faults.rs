@@ -8,6 +8,7 @@ use tokio_postgres::Client;
 
 use super::cluster::{self, Cluster, PARTITIONS};
 use super::load::number;
+use super::pace::Pace;
 
 /// A partition without its leader must work again by then.
 const FAILOVER_MAX: Duration = Duration::from_secs(20);
@@ -112,7 +113,13 @@ impl std::fmt::Display for Failovers {
 }
 
 /// Strikes once, heals, and waits until everything works again.
-pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers: &mut Failovers) {
+pub async fn strike(
+    cluster: &mut Cluster,
+    fault: Fault,
+    random: u64,
+    pace: &Pace,
+    failovers: &mut Failovers,
+) {
     let partition = (random % u64::from(PARTITIONS)) as u32;
     let hold = Duration::from_millis(2000 + random / 7 % 2500);
     let victim = until_leader(cluster, partition).await;
@@ -121,6 +128,7 @@ pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers:
     for node in others {
         ways.push((cluster.url(node), cluster.connect(node).await));
     }
+    pace.hurry().await;
     let now = humantime::format_rfc3339_millis(SystemTime::now());
     println!("{now} {fault:?} of node {victim}, which leads partition {partition}");
     let mut guards = Vec::new();
@@ -152,10 +160,12 @@ pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers:
             "partition {partition} did not work again after {fault:?}"
         )),
     }
+    pace.hurry().await;
     if matches!(fault, Fault::CutLink | Fault::Freeze) {
         check_partial_failure(cluster, fault, victim, struck).await;
     }
     tokio::time::sleep(hold).await;
+    pace.hurry().await;
     match fault {
         Fault::Freeze => drop(guards),
         Fault::FullDisk => {

@@ -15,10 +15,12 @@ use std::time::SystemTime;
 pub use isolation::Outcome;
 
 use super::lists::Journal;
+use super::pace::Pace;
 
 #[derive(Default)]
 pub struct History {
     pub stop: AtomicBool,
+    pub pace: Pace,
     pub lists: Journal,
     /// Reads of all accounts.
     pub totals: AtomicU64,

@@ -14,7 +14,7 @@ use tokio_postgres::Client;
 use tokio_postgres::types::ToSql;
 
 use super::history::{History, outcome_of};
-use super::load::{PAUSE, stopped};
+use super::load::stopped;
 use super::{Order, blocks, cluster};
 
 /// Lists in use at a time: one of each form in each partition.
@@ -165,7 +165,7 @@ pub async fn walk(urls: Vec<String>, history: Arc<History>, seed: u64) {
     // Who it is, and what it has seen.
     let mut place: Option<(u64, String)> = None;
     while !stopped(&history) {
-        tokio::time::sleep(PAUSE).await;
+        history.pace.pause().await;
         let at = order.next() as usize % urls.len();
         if connections.get(&at).is_none_or(Client::is_closed) {
             connections.remove(&at);
@@ -237,7 +237,7 @@ pub async fn call(client: dbos_client::Client, history: Arc<History>, seed: u64)
         };
         let steps = told_steps(steps.into(), &told);
         journal.note(None, begun_us, outcome_of(&result), steps);
-        tokio::time::sleep(PAUSE).await;
+        history.pace.pause().await;
     }
 }
 

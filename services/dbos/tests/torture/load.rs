@@ -17,8 +17,6 @@ const KEYS: u64 = 16;
 const PLAIN_MAILBOXES: i64 = 1000;
 pub const REGISTERS: usize = 8;
 const SLOTS: i32 = 1 << 27;
-/// Between two operations of one client: the load is there to be interrupted, not to be fast.
-pub const PAUSE: Duration = Duration::from_millis(15);
 /// Between two reads of one register at one node, sent whether the earlier ones were answered or not.
 const READ_EVERY: Duration = Duration::from_millis(100);
 /// Reads sent to one node and not answered.
@@ -197,7 +195,7 @@ async fn numbered(client: Client, transfers: bool, history: Arc<History>) {
             None => money::call(&client, number).await,
         };
         history.note(number, outcome);
-        tokio::time::sleep(PAUSE).await;
+        history.pace.pause().await;
     }
 }
 
@@ -206,7 +204,7 @@ async fn numbered(client: Client, transfers: bool, history: Arc<History>) {
 async fn plain(url: String, history: Arc<History>) {
     while !stopped(&history) {
         let Some(connection) = cluster::connect(&url).await else {
-            tokio::time::sleep(PAUSE).await;
+            history.pace.pause().await;
             continue;
         };
         while !stopped(&history) && !connection.is_closed() {
@@ -216,7 +214,7 @@ async fn plain(url: String, history: Arc<History>) {
                 None => money::block(&connection, number).await,
             };
             history.note(number, outcome);
-            tokio::time::sleep(PAUSE).await;
+            history.pace.pause().await;
         }
     }
 }
@@ -242,7 +240,7 @@ async fn receive(client: Client, history: Arc<History>) {
                 Err(_) if outcome_of(&result) == Outcome::Unknown => history.leaks(mailbox),
                 Err(_) => {}
             }
-            tokio::time::sleep(PAUSE).await;
+            history.pace.pause().await;
         }
     }
 }
@@ -257,7 +255,7 @@ async fn stand(mut inbox: Inbox, history: Arc<History>) {
     while !stopped(&history) {
         match inbox.receive(READ_EVERY).await {
             Ok(received) => note(received),
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => history.pace.pause().await,
         }
     }
     note(inbox.finish().await.unwrap());
@@ -282,7 +280,7 @@ async fn write(client: Client, register: usize, history: Arc<History>) {
             Err(error) if error.is_unknown() => return,
             Err(_) => {}
         }
-        tokio::time::sleep(PAUSE).await;
+        history.pace.pause().await;
     }
 }
 
@@ -292,7 +290,7 @@ async fn read(url: String, node: u64, register: usize, history: Arc<History>) {
     let sql = format!("SELECT v FROM register WHERE k = {register}");
     while !stopped(&history) {
         let Some(connection) = cluster::connect(&url).await else {
-            tokio::time::sleep(READ_EVERY).await;
+            history.pace.pause_at_least(READ_EVERY).await;
             continue;
         };
         let connection = Arc::new(connection);
@@ -306,7 +304,7 @@ async fn read(url: String, node: u64, register: usize, history: Arc<History>) {
                     }
                 });
             }
-            tokio::time::sleep(READ_EVERY).await;
+            history.pace.pause_at_least(READ_EVERY).await;
         }
     }
 }
@@ -321,10 +319,10 @@ async fn sum(url: String, node: u64, history: Arc<History>) {
                 if let Ok(Some(value)) = tokio::time::timeout(Duration::from_secs(8), sum).await {
                     history.sum_ends(began, value, node);
                 }
-                tokio::time::sleep(READ_EVERY).await;
+                history.pace.pause_at_least(READ_EVERY).await;
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        history.pace.pause().await;
     }
 }
 

@@ -5,7 +5,8 @@
 //! (`history`; transactions over several partitions in `lists` and `money`). `TORTURE_MINUTES` sets how long (a quarter by
 //! default, fractions allowed; every kind of fault strikes once at least), `TORTURE_SEED` the order of faults,
 //! `TORTURE_FAULTS` (such as `Kill,Pause`) the kinds, `TORTURE_CORES` the event loops of each node (by default 2, 3 and 1).
-//! `make torture MINUTES=n` runs it as long as one likes. As root, such a run also freezes and fills disks.
+//! `make torture MINUTES=n` runs it as long as one likes. Such a run keeps the clients at their full
+//! `pace` throughout. As root, it also freezes and fills disks.
 //!
 //! `machines` runs the same clients against a cluster in three network namespaces.
 //!
@@ -23,6 +24,7 @@ mod lists;
 mod load;
 mod machines;
 mod money;
+mod pace;
 mod proxy;
 
 use std::sync::Arc;
@@ -57,24 +59,31 @@ impl Order {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn histories_hold_while_nodes_are_killed_paused_and_cut_off() {
     let mut kinds = FAULTS.to_vec();
+    let is_short = setting::<f64>("TORTURE_MINUTES").is_none();
     if let Ok(names) = std::env::var("TORTURE_FAULTS") {
         kinds = faults::chosen(&names);
-    } else if setting::<f64>("TORTURE_MINUTES").is_none() {
+    } else if is_short {
         kinds.retain(|fault| !fault.needs_disks());
     }
-    torture(kinds).await;
+    let history = History::new(load::REGISTERS);
+    if is_short {
+        history.pace.slow_down_between_bursts();
+    }
+    torture(kinds, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: make test-long"]
 async fn long_histories_hold_while_disks_freeze_and_links_are_cut() {
-    torture(vec![Fault::Freeze, Fault::CutLink]).await;
+    let history = History::new(load::REGISTERS);
+    torture(vec![Fault::Freeze, Fault::CutLink], history).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: make test-long"]
 async fn long_histories_hold_while_disks_fill_up() {
-    torture(vec![Fault::FullDisk, Fault::Kill]).await;
+    let history = History::new(load::REGISTERS);
+    torture(vec![Fault::FullDisk, Fault::Kill], history).await;
 }
 
 /// Removes the faults of disks from `kinds` if this user may not mount.
@@ -91,7 +100,7 @@ fn mount_disks(kinds: &mut Vec<Fault>) -> Vec<disks::Disk> {
     })
 }
 
-async fn torture(mut kinds: Vec<Fault>) {
+async fn torture(mut kinds: Vec<Fault>, history: History) {
     let minutes: f64 = setting("TORTURE_MINUTES").unwrap_or(0.25);
     let seed: u64 = setting("TORTURE_SEED").unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
 
@@ -104,7 +113,7 @@ async fn torture(mut kinds: Vec<Fault>) {
     let client = load::client(&cluster.urls()).await;
     load::install(&client).await;
     faults::settled(&cluster).await;
-    let history = Arc::new(History::new(load::REGISTERS));
+    let history = Arc::new(history);
     let working = load::start(&cluster.urls(), &history, &mut order).await;
 
     let mut failovers = Failovers::default();
@@ -118,7 +127,8 @@ async fn torture(mut kinds: Vec<Fault>) {
         }
         let fault = turn.swap_remove(order.next() as usize % turn.len());
         let before = history.acknowledged();
-        faults::strike(&mut cluster, fault, order.next(), &mut failovers).await;
+        let random = order.next();
+        faults::strike(&mut cluster, fault, random, &history.pace, &mut failovers).await;
         assert!(
             history.acknowledged() > before,
             "no work went on around {fault:?}"

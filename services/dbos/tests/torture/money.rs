@@ -7,7 +7,7 @@ use std::time::Duration;
 use dbos_client::Client;
 
 use super::history::{History, Outcome, outcome_of};
-use super::load::{PAUSE, stopped};
+use super::load::stopped;
 use super::{blocks, cluster};
 
 const ACCOUNTS: u64 = 8;
@@ -60,7 +60,7 @@ pub async fn total(url: String, node: u64, history: Arc<History>) {
     let sum = "SELECT sum(balance) FROM account";
     let past = format!("{sum} AS OF SYSTEM TIME '-1s'");
     while !stopped(&history) {
-        tokio::time::sleep(PAUSE).await;
+        history.pace.pause().await;
         let Some(connection) = cluster::connect(&url).await else {
             continue;
         };
@@ -90,7 +90,7 @@ pub async fn total(url: String, node: u64, history: Arc<History>) {
                 }
                 history.totals.fetch_add(1, Ordering::Relaxed);
             }
-            tokio::time::sleep(PAUSE).await;
+            history.pace.pause().await;
         }
     }
 }

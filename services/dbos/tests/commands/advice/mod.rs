@@ -8,7 +8,7 @@ mod services;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use testkit::small_disk::SmallDisk;
@@ -124,6 +124,16 @@ impl Scene {
     }
 }
 
+/// `dbos status` runs every check of the cluster, so a long wait calls it less and less often.
+#[track_caller]
+fn await_status(what: &str, mut condition: impl FnMut() -> bool) {
+    let start = Instant::now();
+    wait_within(PATIENCE, what, || {
+        std::thread::sleep((start.elapsed() / 4).min(Duration::from_secs(1)));
+        condition()
+    });
+}
+
 fn follow_advice(kind: &str, cause: fn(&mut Scene), steps: &[Step]) {
     let mut scene = Scene {
         backup: None,
@@ -140,7 +150,7 @@ fn follow_advice(kind: &str, cause: fn(&mut Scene), steps: &[Step]) {
         return;
     }
     let mut fix = None;
-    wait_within(PATIENCE, "the problem", || {
+    await_status("the problem", || {
         fix = scene.fixes(kind).and_then(|mut fixes| fixes.pop());
         fix.is_some()
     });
@@ -162,7 +172,7 @@ fn follow_advice(kind: &str, cause: fn(&mut Scene), steps: &[Step]) {
         }
         scene.shell(&format!("{} {arguments}", command.replace("NEW", "new")));
     }
-    wait_within(PATIENCE, "the end of the problem", || {
+    await_status("the end of the problem", || {
         scene.fixes(kind).is_some_and(|fixes| fixes.is_empty())
     });
 }

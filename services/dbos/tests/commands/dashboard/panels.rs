@@ -115,6 +115,9 @@ fn check(dashboard: &Dashboard, (name, params, expected): &Case, at: Option<&str
     let fields = expected.as_object().unwrap();
     let matches = |row: &Value| fields.iter().all(|(name, value)| row[name] == *value);
     let first = dashboard.panel(name, request.clone());
+    if first.iter().any(matches) {
+        return;
+    }
     wait_until(
         &format!("{name} at {at:?} to have {expected}, unlike {first:?}"),
         || dashboard.panel(name, request.clone()).iter().any(matches),

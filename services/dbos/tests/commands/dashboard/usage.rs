@@ -1,5 +1,7 @@
 //! The week of samples: what workers measure, and how rows merge and expire.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use testkit::{Home, wait_until};
 
@@ -19,8 +21,8 @@ held, server = b'x' * (64 << 20), socket.create_server(('127.0.0.1', 0))
 near, far = socket.create_connection(server.getsockname()), server.accept()[0]
 file = tempfile.TemporaryFile(dir=sys.argv[1])
 while True:
-    for _ in range(1000):
-        near.sendall(held[:1000]); far.recv(1000, socket.MSG_WAITALL)
+    for _ in range(100):
+        near.sendall(held[:10000]); far.recv(10000, socket.MSG_WAITALL)
     os.pwrite(file.fileno(), held[:4096], 0); os.fsync(file); time.sleep(0.1)";
 
 /// Waits for a row whose figures exceed those of `bounds`.
@@ -38,6 +40,10 @@ pub fn row_above(dashboard: &Dashboard, panel: &str, params: &[&str], bounds: Va
             .panel(panel, json!({"params": params}))
             .into_iter()
             .find(exceeds);
+        if found.is_none() {
+            // Workers report only every ten seconds.
+            std::thread::sleep(Duration::from_millis(200));
+        }
         found.is_some()
     });
     found.unwrap()

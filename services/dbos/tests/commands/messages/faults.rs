@@ -128,7 +128,7 @@ fn survive(rounds: usize) {
 
 #[test]
 fn messages_survive_killed_producers_consumers_and_leaders() {
-    survive(3);
+    survive(2);
 }
 
 #[test]

@@ -37,7 +37,8 @@ struct Load {
 }
 
 impl Load {
-    async fn start(site: &Site) -> Self {
+    /// Each client pauses for `pause` after each round.
+    async fn start(site: &Site, pause: Duration) -> Self {
         let setup = site.connect(1).await;
         query(&setup, SCHEMA).await;
         let rows = format!("SELECT k, md5(k::text) FROM generate_series(1, {BALLAST}) k");
@@ -49,7 +50,7 @@ impl Load {
         let target = Target::parse(&site.url(1)).unwrap();
         let client = Client::connect_with(&target, options).await.unwrap();
         let (stop, rounds) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
-        let work = |first| work(client.clone(), first, stop.clone(), rounds.clone());
+        let work = |first| work(client.clone(), first, pause, stop.clone(), rounds.clone());
         let tasks = (0..CLIENTS).map(work).map(tokio::spawn).collect();
         let load = Self {
             stop,
@@ -77,7 +78,13 @@ impl Load {
     }
 }
 
-async fn work(client: Client, first: i32, stop: Arc<AtomicBool>, rounds: Arc<AtomicU64>) {
+async fn work(
+    client: Client,
+    first: i32,
+    pause: Duration,
+    stop: Arc<AtomicBool>,
+    rounds: Arc<AtomicU64>,
+) {
     let mut n = first;
     while !stop.load(Ordering::Relaxed) {
         let (from, to) = (n % ACCOUNTS, n * 7 % ACCOUNTS);
@@ -92,7 +99,7 @@ async fn work(client: Client, first: i32, stop: Arc<AtomicBool>, rounds: Arc<Ato
         }
         rounds.fetch_add(1, Ordering::Relaxed);
         n += CLIENTS;
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        tokio::time::sleep(pause).await;
     }
 }
 
@@ -129,7 +136,7 @@ async fn check(site: &Site, node: u16, rounds: u64, partitions: u32) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn clients_lose_nothing_and_a_restart_keeps_the_partitions() {
     let site = Site::new("cluster up --partitions 2 --durability memory");
-    let load = Load::start(&site).await;
+    let load = Load::start(&site, Duration::from_millis(40)).await;
     site.run(&format!("cluster repartition 5 --target {}", site.url(2)));
     let rounds = load.finish().await;
     check(&site, 1, rounds, 5).await;
@@ -147,7 +154,7 @@ async fn clients_lose_nothing_and_a_restart_keeps_the_partitions() {
 #[ignore = "long: make test-long"]
 async fn long_nodes_die_during_a_move_and_are_added_afterwards() {
     let site = Site::new("cluster up --partitions 2");
-    let load = Load::start(&site).await;
+    let load = Load::start(&site, Duration::from_millis(5)).await;
     let command = site.start("cluster repartition 4 --pace 1");
     // One of the nodes leads the system group, and so runs the copy.
     for node in [1, 2, 3] {

@@ -35,7 +35,8 @@ struct Application {
 }
 
 impl Application {
-    fn deploy() -> Self {
+    /// Longer steps keep as many workflows in flight at a lower load.
+    fn deploy(step_seconds: &str) -> Self {
         let mut application = Self {
             home: Home::new(),
             workers: BTreeMap::new(),
@@ -53,7 +54,8 @@ impl Application {
             home,
             &["service", "create", "flow", "--replicas", "2", "--"],
         );
-        succeed(create.arg(python()).arg(source("tests/executor.py")));
+        create.arg(python()).arg(source("tests/executor.py"));
+        succeed(create.arg(step_seconds));
         for executor in EXECUTORS {
             application.await_hold(executor, 0);
         }
@@ -63,7 +65,8 @@ impl Application {
 
     /// Starts the nodes and workers that are not running.
     fn up(&mut self) {
-        let report = succeed(&mut command(&self.home, &["up", "--json"]));
+        let mut up = command(&self.home, &["up", "--json", "--no-dashboard"]);
+        let report = succeed(&mut up);
         let report: Value = report.parse().unwrap();
         for worker in report["workers"].as_array().unwrap() {
             let name = format!("node-{}", worker["node"]);
@@ -214,7 +217,7 @@ impl Drop for Application {
 
 #[test]
 fn workflows_survive_scaling_and_the_death_of_an_executor_a_node_and_a_worker() {
-    let application = Application::deploy();
+    let application = Application::deploy("0.2");
     application.remove_and_restore_a_replica();
     application.kill_executor();
     application.kill_node(1);
@@ -225,7 +228,7 @@ fn workflows_survive_scaling_and_the_death_of_an_executor_a_node_and_a_worker() 
 #[test]
 #[ignore = "long: make test-long"]
 fn long_workflows_complete_while_every_node_is_killed_in_turn() {
-    let mut application = Application::deploy();
+    let mut application = Application::deploy("0.05");
     for node in [1, 2, 3] {
         application.kill_node(node);
         match node {
