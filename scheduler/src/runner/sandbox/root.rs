@@ -300,12 +300,12 @@ fn switch_root(tmp_bytes: u64) -> io::Result<()> {
     Ok(chdir("/")?)
 }
 
-/// The directory in the build's cache from which a quick build of this program loads RocksDB. Any
-/// other directory of libraries may also hold private files.
+/// The directory in the build's cache from which a quick build of this program loads the libraries
+/// that RocksDB needs. Any other directory of libraries may also hold private files.
 fn prebuilt_libraries() -> Option<PathBuf> {
     let maps = std::fs::read_to_string("/proc/self/maps").ok()?;
     let is_prebuilt =
-        |line: &&str| line.contains("/dbos/rocksdb/") && line.contains("/lib/librocksdb.so");
+        |line: &&str| line.contains("/dbos/rocksdb/") && line.contains("/lib/libsnappy.so");
     let line = maps.lines().find(is_prebuilt)?;
     Some(Path::new(&line[line.find('/')?..]).parent()?.to_owned())
 }
