@@ -28,33 +28,44 @@ SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_
                                  'gate_submit', 'gate_cancel', 'gate_retry', 'gate_service',
                                  'gate_schedule', 'has_reads']);
 
-REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA sched FROM PUBLIC;
-
-GRANT EXECUTE ON FUNCTION
-    sched.submit, sched.cancel, sched.retry, sched.share, sched.unshare, sched.wait, sched.jobs,
-    sched.describe, sched.why, sched.warning, sched.first_failure, sched.read_output,
-    sched.create_service, sched.update_service, sched.scale_service, sched.roll_back_service,
-    sched.remove_service, sched.services, sched.add_schedule, sched.pause_schedule,
-    sched.remove_schedule, sched.cron_next, sched.policies, sched.tick, sched.service_versions,
-    sched.service_replicas, sched.stale, sched.rerun, sched.commit_attempt, sched.record_inputs,
-    sched.hold, sched.release, sched.modify, sched.cancel_tasks, sched.requeue, sched.signal,
-    sched.autoscale_service, sched.search_jobs, sched.search_output
-TO PUBLIC;
-
--- What the procedures above, and the policies, call with the user's privileges.
-GRANT EXECUTE ON FUNCTION
-    sched.prove_caller, sched.gate_submit, sched.gate_cancel, sched.gate_retry, sched.gate_share,
-    sched.gate_service, sched.gate_schedule, sched.acts_for, sched.may_read, sched.may_read_output,
-    sched.require, sched.require_job, sched.misfit, sched.slots, sched.add_resources, sched.ahead,
-    sched.why_queued, sched.replicas, sched.cron_fields, sched.cron_values, sched.cron_moments,
-    sched.rollback_target, sched.role_id, sched.same_role, sched.owner_of, sched.quota_slots,
-    sched.quota_hint, sched.proof, sched.record_success, sched.store_table_inputs,
-    sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
-    sched.file_inputs, sched.control, sched.allocation, sched.search_bytes, sched.search_stream,
-    sched.fold_case, sched.output_terms, sched.why_over_quota, sched.quota_key, sched.present_name,
-    sched.require_readable, sched.heard_at, sched.lease_end, sched.entry_fingerprint,
-    sched.has_reads
-TO PUBLIC;
+-- Opens these procedures to all roles, and closes the others. Once the rules are installed, a
+-- procedure that an administrator has closed stays closed. So does one that an earlier version has
+-- closed: opening it takes a migration.
+DO $$
+DECLARE
+    for_users text[] := ARRAY[
+        'submit', 'cancel', 'retry', 'share', 'unshare', 'wait', 'jobs', 'describe', 'why',
+        'warning', 'first_failure', 'read_output', 'create_service', 'update_service',
+        'scale_service', 'roll_back_service', 'remove_service', 'services', 'add_schedule',
+        'pause_schedule', 'remove_schedule', 'cron_next', 'policies', 'tick', 'service_versions',
+        'service_replicas', 'stale', 'rerun', 'commit_attempt', 'record_inputs', 'hold', 'release',
+        'modify', 'cancel_tasks', 'requeue', 'signal', 'autoscale_service', 'search_jobs',
+        'search_output'];
+    -- What the procedures above, and the policies, call with the user's privileges.
+    helpers text[] := ARRAY[
+        'prove_caller', 'gate_submit', 'gate_cancel', 'gate_retry', 'gate_share', 'gate_service',
+        'gate_schedule', 'acts_for', 'may_read', 'may_read_output', 'require', 'require_job',
+        'misfit', 'slots', 'add_resources', 'ahead', 'why_queued', 'replicas', 'cron_fields',
+        'cron_values', 'cron_moments', 'rollback_target', 'role_id', 'same_role', 'owner_of',
+        'quota_slots', 'quota_hint', 'proof', 'record_success', 'store_table_inputs',
+        'store_file_inputs', 'stored_inputs', 'rerun_tasks', 'fingerprint', 'file_inputs',
+        'control', 'allocation', 'search_bytes', 'search_stream', 'fold_case', 'output_terms',
+        'why_over_quota', 'quota_key', 'present_name', 'require_readable', 'heard_at', 'lease_end',
+        'entry_fingerprint', 'has_reads'];
+    is_first bool := NOT EXISTS (SELECT FROM pg_proc WHERE oid = 'sched.sync'::regproc
+                                 AND strpos(proacl::text, 'dbos_worker=') > 0);
+    opened text;
+BEGIN
+    SELECT string_agg('sched.' || quote_ident(p.proname::text), ', ') INTO opened
+    FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace
+    WHERE n.nspname = 'sched' AND p.proname::text = ANY (for_users || helpers)
+      AND (is_first OR has_function_privilege('public', p.oid, 'EXECUTE'));
+    REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA sched FROM PUBLIC;
+    IF opened IS NOT NULL THEN
+        EXECUTE 'GRANT EXECUTE ON FUNCTION ' || opened || ' TO PUBLIC';
+    END IF;
+END
+$$;
 
 GRANT EXECUTE ON FUNCTION
     sched.join, sched.leave, sched.sync, sched.await_orders, sched.set_shards, sched.append_output,

@@ -82,18 +82,31 @@ RETURNS TABLE (at timestamptz, transaction_id int8, actor text, action text, obj
         ARRAY(SELECT DISTINCT o.identity FROM access o WHERE starts_with(o.identity, 'inode:')), since) f USING (identity)
 $$;
 
-CREATE OR REPLACE VIEW provenance.accesses AS
-SELECT * FROM provenance.accesses_between('-infinity', 'infinity');
+-- Only a new view is opened to all roles, so an administrator's REVOKE outlasts an upgrade.
+DO $do$
+DECLARE
+    has_accesses bool := to_regclass('provenance.accesses') IS NOT NULL;
+    has_writers bool := to_regclass('provenance.writers') IS NOT NULL;
+BEGIN
+    CREATE OR REPLACE VIEW provenance.accesses AS
+    SELECT * FROM provenance.accesses_between('-infinity', 'infinity');
 
--- The first and the last writer of each row, message and block. A file's creation, truncation and
--- deletion have no block.
-CREATE OR REPLACE VIEW provenance.writers AS
-SELECT object, block, count(*) AS writes,
-       (array_agg(actor ORDER BY at, transaction_id))[1] AS first_writer, min(at) AS first_at,
-       (array_agg(actor ORDER BY at DESC, transaction_id DESC))[1] AS last_writer, max(at) AS last_at
-FROM provenance.accesses_between('-infinity', 'infinity') WHERE action IN ('write', 'delete') GROUP BY object, block;
+    -- The first and the last writer of each row, message and block. A file's creation, truncation and
+    -- deletion have no block.
+    CREATE OR REPLACE VIEW provenance.writers AS
+    SELECT object, block, count(*) AS writes,
+           (array_agg(actor ORDER BY at, transaction_id))[1] AS first_writer, min(at) AS first_at,
+           (array_agg(actor ORDER BY at DESC, transaction_id DESC))[1] AS last_writer, max(at) AS last_at
+    FROM provenance.accesses_between('-infinity', 'infinity') WHERE action IN ('write', 'delete') GROUP BY object, block;
 
-GRANT SELECT ON provenance.accesses, provenance.writers TO PUBLIC;
+    IF NOT has_accesses THEN
+        GRANT SELECT ON provenance.accesses TO PUBLIC;
+    END IF;
+    IF NOT has_writers THEN
+        GRANT SELECT ON provenance.writers TO PUBLIC;
+    END IF;
+END
+$do$;
 
 -- Compares the reads of the last hour with those of a usual hour. Read events may be repeated, so an
 -- actor counts once a second.

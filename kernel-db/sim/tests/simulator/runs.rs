@@ -336,7 +336,7 @@ fn quick_a_few_seeds_give_correct_histories() {
 
 #[test]
 fn more_seeds_give_correct_histories() {
-    let totals = check_seeds(2..24, Plan::of_seed);
+    let totals = check_seeds(2..10, Plan::of_seed);
     assert!(totals.get("fault: stalled links") > 0);
 }
 

@@ -5,7 +5,7 @@ use cli_console::output::spinner;
 use cli_console::{TargetArgs, block_on};
 use dbos_client::Client;
 use dbos_cluster::install::{self, Installation, Outcome, Part, Request, Scope};
-use dbos_operation::{Result, service};
+use dbos_operation::{Failure, Result, service};
 use dbos_text::escape;
 use serde_json::{Value, json};
 
@@ -105,6 +105,10 @@ pub fn summary(installation: &Installation) -> String {
 }
 
 pub fn run(mut args: InstallArgs) -> Result<()> {
+    if args.access_rules && matches!(args.only, Some(Only::Provenance)) {
+        let failure = Failure::usage("provenance has no access rules");
+        return Err(failure.hint("leave out --only or --access-rules"));
+    }
     std::mem::take(&mut args.branch).enter(&mut args.target)?;
     block_on(install_and_report(&args))
 }
@@ -125,7 +129,7 @@ async fn install_and_report(args: &InstallArgs) -> Result<()> {
         progress.finish_and_clear();
         add_to(&installation, &mut report);
         lines.push(summary(&installation));
-        if args.restore_procedures && !installation.services.is_empty() {
+        if args.restore_procedures {
             lines.push("procedures: restored".to_owned());
         }
     }

@@ -48,6 +48,18 @@ fn parts_are_installed_alone_and_procedures_are_restored_on_request() {
     assert_eq!(marked(), "count\n1\n");
     assert!(run(&home, "install --restore-procedures").contains("procedures: restored"));
     assert_eq!(marked(), "count\n0\n");
+
+    let hidden = format!(
+        "CREATE OR REPLACE FUNCTION provenance.is_hidden(parent text, name text) RETURNS bool \
+         LANGUAGE sql AS $$ /* {MARK} */ SELECT false $$"
+    );
+    for only in ["", " --only provenance"] {
+        home.dbos(&["sql", "-c", &hidden]);
+        run(&home, &format!("install --restore-procedures{only}"));
+        assert_eq!(marked(), "count\n0\n");
+    }
+    let refused = home.output(&["install", "--only", "provenance", "--access-rules"]);
+    assert_eq!(refused.code, Some(2), "{refused:?}");
 }
 
 #[test]
@@ -71,4 +83,22 @@ fn an_administrator_creates_any_user_and_a_role_only_its_own() {
     run(&home, "install --user dave --branch trial");
     run(&home, "fs ls --user dave --branch trial");
     assert_eq!(home.output(&["fs", "ls", "--user", "dave"]).code, Some(4));
+    revoked_privileges_outlast_a_reload(&home);
+}
+
+fn revoked_privileges_outlast_a_reload(home: &Home) {
+    let rights = "SELECT has_function_privilege('ann', 'sched.submit'::regproc::oid, 'EXECUTE') AS a, \
+        has_function_privilege('ann', 'sched.cancel'::regproc::oid, 'EXECUTE') AS b, \
+        has_function_privilege('ann', 'sched.sync'::regproc::oid, 'EXECUTE') AS c, \
+        has_table_privilege('ann', 'provenance.accesses', 'SELECT') AS d, \
+        has_table_privilege('ann', 'provenance.writers', 'SELECT') AS e";
+    let rights = || home.dbos(&["sql", "--csv", "-c", rights]);
+    assert_eq!(rights(), "a,b,c,d,e\nt,t,f,t,t\n");
+    // Without its hashes, the database is as an upgrade finds it.
+    let revoke = "REVOKE EXECUTE ON FUNCTION sched.submit FROM PUBLIC; \
+        REVOKE SELECT ON provenance.accesses FROM PUBLIC; \
+        DELETE FROM service_migration WHERE version = 0";
+    home.dbos(&["sql", "-c", revoke]);
+    assert_eq!(report(home, "install")["services"][0]["installed"], true);
+    assert_eq!(rights(), "a,b,c,d,e\nf,t,f,f,t\n");
 }

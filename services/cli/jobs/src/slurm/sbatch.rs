@@ -178,12 +178,11 @@ fn job_on(cluster: &Cluster, options: &Options, script: Option<&BatchScript>) ->
     }
     task.sandbox = variable("DBOS_SANDBOX").map(|_| Grants::default());
     // Others may read the job, and under the access rules its tasks have a login of their own.
-    if let Some(url) = variable(URL_VARIABLE).filter(|value| value.contains([':', '='])) {
-        let url = dbos_client::without_password(&url);
-        task.env.entry(URL_VARIABLE.to_owned()).or_insert(url);
-        if let Environment::Given(inherited) = &mut spec.environment {
-            inherited.remove(URL_VARIABLE);
-        }
+    if let Environment::Given(inherited) = &mut spec.environment
+        && let Some(url) = inherited.get_mut(URL_VARIABLE)
+        && url.contains([':', '='])
+    {
+        *url = dbos_client::without_password(url);
     }
     Ok((cluster.jobs(partition.pool), spec))
 }

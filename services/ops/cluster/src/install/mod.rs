@@ -14,6 +14,7 @@ pub use capture::Provenance;
 
 /// The user that `dbos fs` acts for without `--user`.
 const FILE_SYSTEM_USER: &str = "dbos";
+const PROVENANCE: [Service; 2] = [provenance::SERVICE, provenance::alerts::SERVICE];
 
 /// The options of an installer's client. Its queries read the whole catalogue, which can take an
 /// emulated or overloaded machine longer than a client's usual attempt.
@@ -68,14 +69,27 @@ pub async fn run(client: &Client, request: Request) -> Result<Installation> {
             services: vec![part.install(client, request).await?],
             provenance: None,
         }),
-        Scope::Provenance => Ok(Installation {
-            services: Vec::new(),
-            provenance: Some(Provenance {
-                installed: provenance::install(client).await?,
-                capture_started: false,
-            }),
-        }),
+        Scope::Provenance => {
+            let installed = provenance::install(client).await?;
+            if request.restores_procedures {
+                restore_procedures(client, &PROVENANCE).await?;
+            }
+            Ok(Installation {
+                services: Vec::new(),
+                provenance: Some(Provenance {
+                    installed,
+                    capture_started: false,
+                }),
+            })
+        }
     }
+}
+
+async fn restore_procedures(client: &Client, services: &[Service]) -> Result<()> {
+    for service in services {
+        service.install(client).await?;
+    }
+    Ok(())
 }
 
 /// Creates a user of the file system. Returns false if it exists.
@@ -107,9 +121,14 @@ async fn install_all(client: &Client, request: Request) -> Result<Installation> 
         problems::install(client).await?;
         usage::install(client).await?;
     }
+    let provenance = capture::install(client).await?;
+    if request.restores_procedures && client.kind() == ServerKind::KernelDb {
+        restore_procedures(client, &[branches::SERVICE]).await?;
+        restore_procedures(client, &PROVENANCE).await?;
+    }
     Ok(Installation {
         services: outcomes,
-        provenance: capture::install(client).await?,
+        provenance,
     })
 }
 
