@@ -100,7 +100,7 @@ fn shared_files() -> Vec<PathBuf> {
 }
 
 fn read_profile(path: &Path, name: &str) -> Result<Profile> {
-    profile::parse(&read_secret(path)?, name).map_err(|malformed| {
+    profile::parse(&read_secret(path, "credentials file")?, name).map_err(|malformed| {
         Failure::usage(format!(
             "{}, line {}: expected {}",
             escape::path(path),
@@ -119,8 +119,8 @@ fn credentials(value: impl Fn(&str) -> Option<String>) -> Option<Credentials> {
     })
 }
 
-/// The text of a small file in UTF-8, or in UTF-16 with a byte order mark.
-pub(super) fn read_secret(path: &Path) -> Result<String> {
+/// The text of a small file in UTF-8, or in UTF-16 with a byte order mark. An error calls it `kind`.
+pub(super) fn read_secret(path: &Path, kind: &str) -> Result<String> {
     let mut bytes = Vec::new();
     at(
         path,
@@ -131,7 +131,8 @@ pub(super) fn read_secret(path: &Path) -> Result<String> {
     let mut text = String::new();
     decode::whole(&bytes, &mut text).map_err(|error| {
         let line = text.matches('\n').count() + 1;
-        Failure::usage(format!("{}, line {line}: {error}", escape::path(path))).hint(error.hint())
+        let path = escape::path(path);
+        Failure::usage(format!("{path} is not a {kind}, line {line}: {error}")).hint(error.hint())
     })?;
     Ok(text)
 }
@@ -145,7 +146,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let read = |bytes: &[u8]| {
             std::fs::write(file.path(), bytes).unwrap();
-            read_secret(file.path())
+            read_secret(file.path(), "key file")
         };
         assert_eq!(read(b"\xff\xfek\0").unwrap(), "k");
         assert!(read(b"k\0").unwrap_err().message.contains("NUL"));

@@ -41,7 +41,7 @@ pub fn random() -> Result<[u8; 32]> {
 impl Key {
     pub fn read(path: &Path) -> Result<Self> {
         let mut secret = [0; 32];
-        if hex::decode_to_slice(read_secret(path)?.trim(), &mut secret).is_err() {
+        if hex::decode_to_slice(read_secret(path, "key file")?.trim(), &mut secret).is_err() {
             let message = format!(
                 "{} is not a key file: expected 64 hexadecimal digits",
                 escape::path(path)
