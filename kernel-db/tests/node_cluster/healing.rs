@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kernel_base::topology::Topology;
+use kernel_db::node::protocol::PROTOCOL;
 use kernel_db::node::{Durability, NodeAddress, NodeConfig};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -126,7 +127,9 @@ async fn a_node_that_blocks_the_upgrade_is_a_problem() {
         Cluster::prepare(3, 1, 3, Durability::Fsync).configured(|config| config.heal_after_s = 2);
     (1..=2).for_each(|node| cluster.spawn(node));
     let client = cluster.connect(2).await;
-    let fix = "SELECT fix FROM dbos.problems WHERE cause LIKE '%protocol version 15 waits%'";
+    let fix = &format!(
+        "SELECT fix FROM dbos.problems WHERE cause LIKE '%protocol version {PROTOCOL} waits%'"
+    );
     eventually(&client, fix, |fix| fix.contains("`dbos cluster remove 3`")).await;
     cluster.spawn(3);
     cluster.ready(&client).await;

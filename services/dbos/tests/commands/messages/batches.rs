@@ -18,6 +18,7 @@ fn the_commands_use_packed_queues_sharded_topics_and_packed_batches() {
     shell.ok(r#"dbos sql -c "SELECT msg_send_packed(7, 1, '{a,b}')"
         dbos msg unread --json | grep '"unread":2'
         test "$(dbos msg receive 7 --limit 9 --raw | xargs)" = 'a b'
-        dbos msg send --to 7 c; dbos sql -c 'ALTER TABLE message DROP COLUMN more'
-        dbos msg unread --json | grep '"unread":1'"#);
+        dbos msg send --to 7 c; dbos msg unread --json | grep '"unread":1'
+        dbos sql -c 'ALTER TABLE message DROP COLUMN more'
+        { dbos msg unread 2>&1 || true; } | grep 'finish the upgrade'"#);
 }
