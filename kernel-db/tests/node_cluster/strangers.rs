@@ -132,5 +132,5 @@ async fn clients_are_told_of_only_if_they_are_asked_for() {
     let without = ["nodes", "replicas", "leaders"];
     assert_eq!(told(&cluster, &["partitions"]).await, without);
     assert_eq!(told(&cluster, &["sessions"]).await[3..], ["sessions"]);
-    assert_eq!(told(&cluster, &[]).await[3..], ["sessions"]);
+    assert_eq!(told(&cluster, &[]).await, without);
 }

@@ -238,10 +238,10 @@ async fn a_second_process_of_one_worker_is_refused_and_a_later_one_is_not() {
 }
 
 #[tokio::test]
-async fn a_worker_takes_nothing_from_a_service_of_an_earlier_version() {
+async fn a_worker_takes_nothing_from_an_unmigrated_service() {
     let engine = Engine::postgres().unwrap();
     let scheduler = scheduler(&engine).await;
-    let missing = "DROP FUNCTION IF EXISTS sched_heartbeat(int4, int4, float8)";
+    let missing = "DROP FUNCTION sched_wake(int4, int4)";
     scheduler.client().script(missing).await.unwrap();
     let refused = worker::run(&scheduler, &quick(1, 1), std::future::pending()).await;
     assert_eq!(refused.unwrap_err().sqlstate(), Some("42883"));

@@ -182,6 +182,8 @@ fn pieces_may_end_inside_a_line_end_or_a_character() {
         .0
         .home
         .dbos(&["fs", "truncate", "/t.csv", "1000000000000"]);
+    files.assert_refused(&SELECT, &["line 1: a NUL character", "22P04"]);
+    files.put("/t.csv", "x".repeat(9 << 20));
     files.assert_refused(&SELECT, &["line 1 has more than 8388608 bytes", "54000"]);
 }
 
