@@ -9,6 +9,10 @@
 -- recorded, so an extension is atomic. They must lie within 65,536 blocks of the end. An overwrite is
 -- atomic for each block.
 --
+-- A rollback can remove blocks that are not recorded yet, and leave their claim. So before a writer
+-- records an extension, it marks the claim (fs.mark_claim) and then looks for its blocks. A later
+-- rollback that removes them also removes the mark (fs.record_marked_extension).
+--
 -- Any other change of the file's content or size ends its claims first (fs.end_claims). That deletes
 -- the unrecorded blocks, so no hole shows them. It also deletes the permits, so a late block is
 -- refused. The writer then repeats its write as one transaction. Ending a claim is therefore always
@@ -173,6 +177,45 @@ BEGIN
     PERFORM fs.record_content(in_home, in_user, in_inode, 2, in_stop, f.block_size, f.blocks + added + next - first,
                               modified);
     RETURN true;
+END
+$$;
+
+-- Gives a claim a new mark, and returns it. NULL if the claim has ended.
+CREATE OR REPLACE FUNCTION fs.mark_claim(in_home int8, in_user text, in_inode int8, in_claim int8)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+    mark timestamptz;
+BEGIN
+    UPDATE fs.block_claim SET used_at = greatest(now(), used_at + interval '1 microsecond')
+        WHERE home = in_home AND user_name = in_user AND inode = in_inode AND claim_id = in_claim
+        RETURNING used_at INTO mark;
+    RETURN mark;
+END
+$$;
+
+-- A function, so that lineage does not take this check for a read of the file.
+CREATE OR REPLACE FUNCTION fs.has_block(in_key int8, in_inode int8, in_block int8)
+RETURNS bool LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    PERFORM 1 FROM parallel_file WHERE block_key = in_key AND file_id = in_inode AND block_no = in_block;
+    RETURN FOUND;
+END
+$$;
+
+-- As fs.record_extension. Also returns false unless the claim has the mark in_mark.
+CREATE OR REPLACE FUNCTION fs.record_marked_extension(in_home int8, in_user text, in_inode int8, in_mount int8,
+                                                      in_claim int8, in_start int8, in_stop int8, in_head bytea,
+                                                      in_written timestamptz, in_drops_capability bool,
+                                                      in_drops_set_id bool, in_mark timestamptz)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM 1 FROM fs.block_claim
+        WHERE home = in_home AND user_name = in_user AND inode = in_inode AND claim_id = in_claim AND used_at = in_mark;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    RETURN fs.record_extension(in_home, in_user, in_inode, in_mount, in_claim, in_start, in_stop, in_head, in_written,
+                               in_drops_capability, in_drops_set_id);
 END
 $$;
 

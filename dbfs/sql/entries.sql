@@ -14,6 +14,11 @@ CREATE OR REPLACE FUNCTION fs.detached_name(in_epoch int8, in_inode int8) RETURN
     SELECT lpad(in_epoch::text, 19, '0') || lpad(in_inode::text, 19, '0')
 $$;
 
+-- True for a detached row that a restore or an undo has replaced, or that is below such a directory.
+CREATE OR REPLACE FUNCTION fs.is_retired(in_parent text, in_name text) RETURNS bool LANGUAGE sql IMMUTABLE AS $$
+    SELECT starts_with(in_parent, '~') AND right(split_part(in_parent || '/' || in_name, '/', 2), 1) = 'r'
+$$;
+
 -- True in a branch, for the creation time of an inode that the trunk has too. A mount of the trunk may
 -- have it open at the merge, so the branch only detaches it.
 CREATE OR REPLACE FUNCTION fs.predates_branch(in_created_at timestamptz) RETURNS bool LANGUAGE sql STABLE AS $$
@@ -53,7 +58,7 @@ BEGIN
         WHERE home = in_home AND file_id = in_inode AND user_name = in_user
         RETURNING fs.child_path(parent, name), mode, gid, kind INTO path, dir_mode, dir_gid, dir_kind;
     -- What is created in a tree that fs.graft has replaced would be lost.
-    IF NOT FOUND OR (starts_with(path, '~') AND right(split_part(path, '/', 2), 1) = 'r') THEN
+    IF NOT FOUND OR fs.is_retired(path, '') THEN
         RAISE EXCEPTION 'no such directory: inode %', in_inode USING ERRCODE = '58P01';
     ELSIF dir_kind <> 0 THEN
         RAISE EXCEPTION 'not a directory: %', path USING ERRCODE = 'FS020';
@@ -201,12 +206,13 @@ BEGIN
 END
 $$;
 
--- Detaches a file that has no other name. Returns false, with no change, for any other entry.
+-- Detaches a file that has no other name. Returns false, with no change, for any other entry. A file of
+-- a detached tree stays retired.
 CREATE OR REPLACE FUNCTION fs.detach_file(in_home int8, in_user text, in_parent text, in_name text, in_epoch int8)
 RETURNS bool LANGUAGE plpgsql AS $$
 BEGIN
-    UPDATE directory SET parent = '~', name = fs.detached_name(in_epoch, file_id), links = 0, changed_at = now(),
-                         revision = coalesce(revision, 0) + 1
+    UPDATE directory SET parent = '~', links = 0, changed_at = now(), revision = coalesce(revision, 0) + 1,
+                         name = fs.detached_name(in_epoch, file_id) || CASE WHEN starts_with(parent, '~') THEN 'r' ELSE '' END
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
           AND kind <> 0 AND coalesce(links, 1) <= 1;
     RETURN FOUND;
@@ -401,7 +407,7 @@ END
 $$;
 
 -- Puts a file, or a detached directory with all that is below it, in the place of an entry, whatever
--- is there. What was there is detached. If in_name is NULL, the contents of the root are replaced.
+-- is there. What was there is retired. If in_name is NULL, the contents of the root are replaced.
 CREATE OR REPLACE FUNCTION fs.graft(in_home int8, in_user text, in_inode int8, in_mount int8, in_directory int8,
                                     in_name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -432,7 +438,7 @@ BEGIN
         IF old.kind = 0 THEN
             PERFORM fs.move_entry(in_home, in_user, folder, in_name, '~', retired);
         ELSIF old.kind IS NOT NULL THEN
-            PERFORM fs.remove_name(in_home, in_user, folder, in_name, current);
+            PERFORM fs.retire_name(in_home, in_user, folder, in_name, current);
         END IF;
         IF staged.kind = 0 THEN
             PERFORM fs.check_name(folder, in_name);

@@ -116,12 +116,22 @@ $$;
 
 -- Records that a mount is alive and has the inodes in_open open. in_epoch is the last epoch that the
 -- mount was told. Returns the new epoch, or NULL if the mount has expired.
+--
+-- A rollback takes the epoch back, together with the locks: released ones return, and held ones vanish.
+-- The mount then expires.
 CREATE OR REPLACE FUNCTION fs.heartbeat(in_home int8, in_user text, in_mount int8, in_epoch int8, in_open int8[])
 RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
     current int8;
     steady  timestamptz;
 BEGIN
+    PERFORM 1 FROM fs.tree WHERE home = in_home AND user_name = in_user AND epoch < in_epoch;
+    IF FOUND THEN
+        UPDATE fs.mount SET last_seen = now() - interval '1 day'
+            WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
+        PERFORM fs.expire_mounts(in_home, in_user, interval '1 hour');
+        RETURN NULL;
+    END IF;
     UPDATE fs.mount SET confirmed = in_epoch, last_seen = now(),
                         steady_since = CASE WHEN last_seen < now() - interval '4 seconds' THEN now() ELSE steady_since END
         WHERE home = in_home AND user_name = in_user AND mount_id = in_mount RETURNING steady_since INTO steady;

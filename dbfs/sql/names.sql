@@ -108,13 +108,14 @@ $$;
 
 -- Renames as dbfs_rename does, to a name that another file may have. That one is called in_old_name then, in the same directory:
 -- deleting it may take several transactions. False: there was none. 42809 if it is a directory. 23505 or 58P02 from PostgreSQL if
--- another file gets the name at the same moment.
+-- another file gets the name at the same moment. A file that was never given a mode takes the attributes of the other.
 CREATE OR REPLACE FUNCTION dbfs_replace(in_home int8, in_user text, in_parent text, in_name text, in_up_parent text,
                                         in_up_name text, in_new_parent text, in_new_name text, in_old_name text) RETURNS bool
 LANGUAGE plpgsql AS $$
 DECLARE
     old      record;
     is_there bool;
+    inode    int8;
 BEGIN
     SELECT kind INTO old FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_new_parent AND name = in_new_name FOR UPDATE;
@@ -122,6 +123,11 @@ BEGIN
     IF is_there THEN
         IF old.kind = 0 THEN
             RAISE EXCEPTION '% in % is a directory', in_new_name, in_new_parent USING ERRCODE = '42809';
+        END IF;
+        SELECT file_id INTO inode FROM directory
+            WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind <> 0 AND mode IS NULL;
+        IF FOUND THEN
+            PERFORM fs.keep_attributes(in_home, in_user, inode, in_new_parent, in_new_name, NULL);
         END IF;
         UPDATE directory SET name = in_old_name, modified_at = CASE WHEN links > 1 THEN modified_at ELSE now() END
             WHERE home = in_home AND user_name = in_user AND parent = in_new_parent AND name = in_new_name;

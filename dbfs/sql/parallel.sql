@@ -109,7 +109,7 @@ CREATE OR REPLACE FUNCTION dbfs_empty(in_home int8, in_user text, in_parent text
 DECLARE
     f record;
 BEGIN
-    SELECT kind, file_id, size, block_size, blocks INTO f FROM directory
+    SELECT kind, file_id, size, block_size, blocks, mode INTO f FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind > 0 FOR UPDATE;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such file: % in %', in_name, in_parent USING ERRCODE = '58P01';
@@ -120,9 +120,10 @@ BEGIN
     PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
     UPDATE fs.xattr SET inode = in_file_id WHERE home = in_home AND user_name = in_user AND inode = f.file_id;
     -- The quota refuses a row that is inserted, but not one that stops being an alias.
-    INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, cut_size, blocks, is_alias, revision)
+    INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, cut_size, blocks, mode, is_alias,
+                           revision)
         VALUES (in_home, in_user, in_parent, in_old_name, f.kind, f.file_id, f.size, f.block_size, f.block_size, f.blocks,
-                true, 0);
+                f.mode, true, 0);
     UPDATE directory SET is_alias = NULL, revision = 1
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_old_name;
 END

@@ -53,7 +53,7 @@ CREATE OR REPLACE FUNCTION fs.take_away(in_home int8, in_user text, in_parent te
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM fs.check_removable(in_home, in_user, fs.child_path(in_parent, in_name), 0, true);
-    PERFORM fs.remove_name(in_home, in_user, in_parent, in_name, fs.lock_tree(in_home, in_user));
+    PERFORM fs.retire_name(in_home, in_user, in_parent, in_name, fs.lock_tree(in_home, in_user));
     PERFORM fs.touch_paths(in_home, in_user, in_parent, NULL);
 END
 $$;

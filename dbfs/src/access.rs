@@ -22,10 +22,13 @@ pub const ACCESS: Service = Service {
             ),
         ),
         sql_file!("access/0003_watch.sql"),
+        sql_file!("access/0004_private.sql"),
+        sql_file!("access/0005_share_starts.sql"),
     ],
     procedures: &[
         sql_file!("access/sharing.sql"),
         sql_file!("access/watch.sql"),
+        sql_file!("access/rollback.sql"),
     ],
     replaceable: &[],
 };
@@ -40,6 +43,7 @@ pub async fn install_access(client: &Client) -> Result<bool> {
 /// What a role may do with a tree. Each right includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {
+    /// Without private entries, which only their Unix owner may read.
     Read,
     Write,
     /// An owner shares the tree. Only an administrator gives this right.

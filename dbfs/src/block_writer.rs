@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dbos_client::Result;
 
 use crate::content::{range, too_large, wrong_kind};
-use crate::posix::{BlockClaim, Volume, Write, check_size};
+use crate::posix::{BlockClaim, History, Version, Volume, Write, WriteEffects, check_size};
 use crate::{Kind, Tree};
 
 /// An open file whose writes are atomic for each block, and not as a whole.
@@ -25,6 +25,7 @@ pub struct BlockWriter {
     size: i64,
     block_size: i32,
     claim: Option<BlockClaim>,
+    history: History,
 }
 
 impl Tree {
@@ -42,12 +43,17 @@ impl Tree {
             size: stat.size,
             block_size: stat.block_size,
             claim: None,
+            history: History::new(Version {
+                number: stat.version,
+                size: stat.size,
+            }),
         })
     }
 }
 
 impl BlockWriter {
-    /// Writes at `offset`, at most [`Write::bytes_max`] bytes. FS116 if the file is gone.
+    /// Writes at `offset`, at most [`Write::bytes_max`] bytes. FS116 if the file is gone, or has
+    /// gone back since the last write.
     pub async fn write(&mut self, offset: i64, data: Bytes) -> Result<()> {
         let bytes_max = Write::bytes_max(self.block_size);
         if data.len() > bytes_max {
@@ -66,7 +72,15 @@ impl BlockWriter {
             data: data.to_vec(),
         };
         let file = (self.inode, self.kind);
-        self.kind = (self.volume.write(file, &[write], SystemTime::now(), None)).await?;
+        let effects = WriteEffects {
+            written: SystemTime::now(),
+            drops_capability: false,
+            drops_set_id: false,
+        };
+        self.kind = self
+            .volume
+            .write_buffered(file, &[write], effects, None, &self.history)
+            .await?;
         self.size = self.size.max(offset + data.len() as i64);
         Ok(())
     }
@@ -83,7 +97,7 @@ impl BlockWriter {
     async fn write_directly(&mut self, offset: i64, data: &Bytes) -> Result<bool> {
         let is_eligible = self.kind == Kind::Parallel;
         if self.claim.is_none() && is_eligible && self.has_blocks(offset, data) {
-            self.claim = self.volume.claim_content(self.inode).await?;
+            self.claim = self.volume.claim_content(self.inode, &self.history).await?;
         }
         let Some(claim) = self.claim else {
             return Ok(false);
@@ -92,7 +106,7 @@ impl BlockWriter {
         self.block_size = claim.block_size;
         Ok(self.has_blocks(offset, data)
             && self.volume.put_blocks(&claim, offset, data).await
-            && self.volume.record_overwrite(&claim).await?)
+            && self.volume.record_overwrite(&claim, &self.history).await?)
     }
 
     /// True if these are whole blocks of the file.

@@ -3,8 +3,8 @@
 //! A user's tree lives in rows with the user's home partition: directories, files, and all blocks of *localized* files.
 //! Blocks of *parallel* files are spread over the partitions. Every change is one transaction, over as many partitions as it
 //! takes; a client that dies leaves nothing half done. What is too large for one transaction is done under a hidden name
-//! ([`hidden_name`]): a large file gets one before it is deleted piece by piece, and whoever makes a large file makes
-//! it under one and renames it at the end.
+//! ([`hidden_name`]): a large file gets one before it is deleted piece by piece, and a large file is made under one
+//! ([`Tree::create_partial`]) and renamed at the end.
 //!
 //! * [`FileSystem`]: users. [`Tree`]: one user's directories and files.
 //! * [`posix::Volume`]: the same tree by inode number, with modes, owners, links and locks.
@@ -83,6 +83,8 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("localized.sql"),
         sql_file!("parallel.sql"),
         sql_file!("entries.sql"),
+        sql_file!("partial.sql"),
+        sql_file!("history.sql"),
         sql_file!("inodes.sql"),
         sql_file!("blocks.sql"),
         sql_file!("buffered.sql"),

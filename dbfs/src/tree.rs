@@ -77,6 +77,9 @@ pub struct Tree {
     pub(crate) hook: StepHook,
 }
 
+const CREATE: &str = "SELECT dbfs_create($1, $2, $3, $4, $5, $6, $7, $8, $9)";
+const CREATE_PARTIAL: &str = "SELECT fs.create_partial($1, $2, $3, $4, $5, $6, $7, $8, $9)";
+
 impl Tree {
     pub(crate) fn new(client: Client, user: String, home: i64, block_size: i32) -> Self {
         Self {
@@ -131,26 +134,77 @@ impl Tree {
     }
 
     pub async fn mkdir(&self, path: &str) -> Result<()> {
-        self.make(path, Kind::Directory, self.block_size).await
+        self.make(CREATE, path, Kind::Directory, self.block_size)
+            .await
     }
 
     /// Makes an empty file. `block_size` in bytes, the user's if `None`.
     pub async fn create(&self, path: &str, kind: Kind, block_size: Option<i32>) -> Result<()> {
+        self.make_file(CREATE, path, kind, block_size).await
+    }
+
+    /// As [`Tree::create`], for new content of `path`. The file is hidden and private until [`Tree::publish`].
+    /// Returns its path.
+    pub async fn create_partial(
+        &self,
+        path: &str,
+        kind: Kind,
+        block_size: Option<i32>,
+    ) -> Result<String> {
+        let place = Place::parse(path)?;
+        let partial = format!(
+            "{}/{}",
+            place.parent.trim_end_matches('/'),
+            hidden_name(place.name)
+        );
+        self.make_file(CREATE_PARTIAL, &partial, kind, block_size)
+            .await?;
+        Ok(partial)
+    }
+
+    /// Renames a partial file to `path`. FS116 unless it has the `size` bytes that were appended to it.
+    ///
+    /// With `replaces`, a file at `path` passes on its mode, its owner and its extended attributes. A new file gets
+    /// the permissions `mode`. If these are private, so is the result.
+    pub async fn publish(
+        &self,
+        partial: &str,
+        path: &str,
+        size: i64,
+        mode: Option<u32>,
+        replaces: bool,
+    ) -> Result<()> {
+        let call = "SELECT fs.publish_partial($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)";
+        let mode = mode.map(u32::cast_signed);
+        self.rename_over(call, (partial, path), replaces, &[&size, &mode])
+            .await
+    }
+
+    async fn make_file(
+        &self,
+        call: &'static str,
+        path: &str,
+        kind: Kind,
+        block_size: Option<i32>,
+    ) -> Result<()> {
         if kind == Kind::Directory {
             return Err(Error::request("create makes files")
                 .sqlstate_is(sqlstate::WRONG_OBJECT_TYPE)
                 .hint("mkdir makes directories"));
         }
-        self.make(path, kind, block_size.unwrap_or(self.block_size))
+        self.make(call, path, kind, block_size.unwrap_or(self.block_size))
             .await
     }
 
-    async fn make(&self, path: &str, kind: Kind, block_size: i32) -> Result<()> {
+    async fn make(
+        &self,
+        call: &'static str,
+        path: &str,
+        kind: Kind,
+        block_size: i32,
+    ) -> Result<()> {
         let place = Place::parse(path)?;
-        let sql = &self.touching(
-            "SELECT dbfs_create($1, $2, $3, $4, $5, $6, $7, $8, $9)",
-            (5, 5),
-        );
+        let sql = &self.touching(call, (5, 5));
         let (kind, file_id) = (kind.number(), fresh_id());
         let Place {
             parent,
@@ -223,22 +277,35 @@ impl Tree {
     }
 
     /// As [`Tree::rename`], of a file, in place of another file of that name if there is one: in one transaction.
+    /// A file that was never given a mode takes the attributes of the other.
     pub async fn replace(&self, from: &str, to: &str) -> Result<()> {
+        let call = "SELECT dbfs_replace($1, $2, $3, $4, $5, $6, $7, $8, $9)";
+        self.rename_over(call, (from, to), true, &[]).await
+    }
+
+    /// Runs a procedure with the arguments of `dbfs_replace` and `more`, and deletes the file that it has replaced.
+    async fn rename_over(
+        &self,
+        call: &'static str,
+        (from, to): (&str, &str),
+        replaces: bool,
+        more: Params<'_>,
+    ) -> Result<()> {
         let (from, to) = (Place::parse(from)?, Place::parse(to)?);
-        let sql = &self.touching(
-            "SELECT dbfs_replace($1, $2, $3, $4, $5, $6, $7, $8, $9)",
-            (3, 7),
-        );
+        let sql = &self.touching(call, (3, 7));
         let old = hidden_name(to.name);
-        let params: Params<'_> = &[&to.up_parent, &to.up_name, &to.parent, &to.name, &old];
+        let old_name = replaces.then_some(&old);
+        let params: Params<'_> = &[&to.up_parent, &to.up_name, &to.parent, &to.name, &old_name];
+        let params = &[params, more].concat();
         let replaced: bool = loop {
             match self.at_place(sql, &from, params).await {
                 // On PostgreSQL another file got the name at the same moment: that one is replaced, then.
                 Err(error)
-                    if matches!(
-                        error.sqlstate(),
-                        Some(sqlstate::UNIQUE_VIOLATION | sqlstate::DUPLICATE_FILE)
-                    ) => {}
+                    if replaces
+                        && matches!(
+                            error.sqlstate(),
+                            Some(sqlstate::UNIQUE_VIOLATION | sqlstate::DUPLICATE_FILE)
+                        ) => {}
                 rows => break first_field(&rows?)?,
             }
         };

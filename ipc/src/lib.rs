@@ -74,6 +74,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("0003_missed.sql"),
         sql_file!("0004_ranges.sql"),
         sql_file!("0005_packed_batches.sql"),
+        sql_file!("0006_held_messages.sql"),
     ],
     procedures: &[
         dbos_client::WAIT_FOR_CHANGE,
@@ -106,7 +107,7 @@ pub async fn install(client: &Client) -> Result<()> {
     }
     // One transaction, so that no caller meets a procedure without its gate.
     let texts: Vec<&str> = files.iter().map(|(_, sql)| *sql).collect();
-    client.script(&texts.join("\n")).await
+    dbos_client::Service::load(client, &texts.join("\n")).await
 }
 
 /// A message as its receiver gets it.

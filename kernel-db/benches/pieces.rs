@@ -41,7 +41,7 @@ const TABLE: u32 = 1_000;
 fn env(seed: u64) -> TxnEnv {
     TxnEnv {
         wall_us: 1_700_000_000_000_000,
-        seed,
+        random: seed.into(),
         partition: 0,
         partitions: 1,
         budget: Budget::new(1_000_000),

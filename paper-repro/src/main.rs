@@ -178,7 +178,8 @@ fn run(args: &Args) -> anyhow::Result<usize> {
     };
     let repeats = args.repeats.unwrap_or(args.scale.repeats());
     if args.list {
-        plan::list(args.scale, repeats);
+        let selected = plan::select(args.scale, args.base.is_some(), &args.only)?;
+        plan::list(&selected, args.scale, repeats);
         return Ok(0);
     }
     if args.report || args.publish {

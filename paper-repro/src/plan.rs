@@ -143,15 +143,14 @@ pub fn select(scale: Scale, base: bool, only: &[String]) -> anyhow::Result<Vec<E
     Ok(all)
 }
 
-fn planned(scale: Scale, repeats: u32) -> Duration {
-    let figures = figures::ALL.iter().filter(|figure| figure.runs_at(scale));
-    let time = |figure: &&Figure| {
-        let mut left_out = (figure.plan)(scale).points;
-        left_out.retain(|point| point.is_detail && scale == Scale::Default);
-        let saved: Duration = left_out.iter().map(|p| p.planned * p.runs(repeats)).sum();
-        figure.planned(scale, repeats) - saved
+fn planned(selected: &[Experiment], scale: Scale, repeats: u32) -> Duration {
+    let runs =
+        |points: &[Point]| -> Duration { points.iter().map(|p| p.planned * p.runs(repeats)).sum() };
+    let time = |experiment: &Experiment| {
+        let all = (experiment.figure.plan)(scale).points;
+        experiment.figure.planned(scale, repeats) + runs(&experiment.points) - runs(&all)
     };
-    figures.map(time).sum()
+    selected.iter().map(time).sum()
 }
 
 fn minutes(time: Duration) -> f64 {
@@ -169,14 +168,14 @@ fn list_line(figure: &Figure, scale: Scale, repeats: u32) -> String {
     format!("{:18} {time:5.1} min  {groups:18}  {title}", figure.name)
 }
 
-/// Prints one line for each figure, and the planned time of a whole report to standard error.
-pub fn list(scale: Scale, repeats: u32) {
+/// Prints one line for each figure, and the planned time of the selected ones to standard error.
+pub fn list(selected: &[Experiment], scale: Scale, repeats: u32) {
     for figure in figures::ALL {
         println!("{}", list_line(figure, scale, repeats));
     }
     eprintln!(
-        "the report is planned to take {:.1} minutes",
-        minutes(planned(scale, repeats))
+        "the run is planned to take {:.1} minutes",
+        minutes(planned(selected, scale, repeats))
     );
 }
 
@@ -192,8 +191,14 @@ mod tests {
 
     #[test]
     fn the_default_report_is_planned_for_about_27_minutes() {
-        let minutes = planned(Scale::Default, Scale::Default.repeats()).as_secs_f64() / 60.0;
-        assert!((25.0..28.0).contains(&minutes), "{minutes}");
+        let minutes_of = |only: &[String]| {
+            let selected = select(Scale::Default, false, only).unwrap();
+            minutes(planned(&selected, Scale::Default, Scale::Default.repeats()))
+        };
+        let whole = minutes_of(&[]);
+        assert!((25.0..28.0).contains(&whole), "{whole}");
+        assert!(minutes_of(&[PUBLISHED.into()]) > whole);
+        assert!(minutes_of(&["figure-8".into()]) < whole / 2.0);
     }
 
     #[test]

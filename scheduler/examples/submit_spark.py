@@ -3,6 +3,7 @@
 import argparse
 import importlib.util
 import os
+import secrets
 import shutil
 import sys
 from pathlib import Path
@@ -62,6 +63,8 @@ def submit() -> int:
     require_jdbc_driver(spark_home)
     os.environ["SPARK_HOME"] = str(spark_home)
     os.environ.setdefault("PYSPARK_PYTHON", sys.executable)
+    # Whoever may talk to the master can run programs on the workers.
+    os.environ["SPARK_RUN_SECRET"] = secrets.token_hex(32)
 
     run = launcher.Run("spark", options)
     node = ["bash", str(launcher.HERE / "spark_node.sh")]

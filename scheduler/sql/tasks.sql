@@ -72,6 +72,8 @@ DECLARE
     taken  int4 := 0;
     fresh  int4 := 0;
     t      record;
+    -- See jobs/restore.sql.
+    held   float8 := nullif(current_setting('dbos.held_before', true), '')::float8;
 BEGIN
     -- Looks without locks, which on PostgreSQL would be held as long as this waits.
     LOOP
@@ -81,9 +83,11 @@ BEGIN
             RAISE EXCEPTION 'worker % of key % is not registered', in_worker_id, in_key
                 USING ERRCODE = 'P0002', HINT = 'sched_register registers it';
         END IF;
-        EXIT WHEN EXISTS (SELECT 1 FROM task q WHERE q.p_key = in_key AND q.worker_id = in_worker_id AND q.state = 1);
+        EXIT WHEN EXISTS (SELECT 1 FROM task q WHERE q.p_key = in_key AND q.worker_id = in_worker_id AND q.state = 1
+                          AND (held IS NULL OR date_part('epoch', q.submitted_at) >= held));
         EXIT WHEN free > 0
-            AND EXISTS (SELECT 1 FROM task q WHERE q.p_key = in_key AND q.worker_id = -1 AND q.state = 1);
+            AND EXISTS (SELECT 1 FROM task q WHERE q.p_key = in_key AND q.worker_id = -1 AND q.state = 1
+                          AND (held IS NULL OR date_part('epoch', q.submitted_at) >= held));
         EXIT WHEN of_all = 0;
         IF wait_for_change(in_wait_s) IS NOT TRUE THEN
             RETURN;
@@ -96,6 +100,7 @@ BEGIN
     END IF;
     FOR t IN SELECT q.task_id, q.command, q.attempts FROM task q
              WHERE q.p_key = in_key AND q.worker_id = in_worker_id AND q.state = 1
+               AND (held IS NULL OR date_part('epoch', q.submitted_at) >= held)
              ORDER BY q.task_id LIMIT in_limit FOR UPDATE
     LOOP
         -- Not now(), which on PostgreSQL is when the waiting began.
@@ -112,6 +117,7 @@ BEGIN
     END IF;
     FOR t IN SELECT q.task_id, q.command, q.attempts FROM task q
              WHERE q.p_key = in_key AND q.worker_id = -1 AND q.state = 1
+               AND (held IS NULL OR date_part('epoch', q.submitted_at) >= held)
              ORDER BY q.task_id LIMIT least(in_limit - taken, free) FOR UPDATE SKIP LOCKED
     LOOP
         UPDATE task SET worker_id = in_worker_id, state = 2, attempts = task.attempts + 1, started_at = clock_timestamp()

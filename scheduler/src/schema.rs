@@ -43,6 +43,7 @@ pub const SERVICE: Service = Service {
         "sched.issued",
         "sched.task_dependency",
         "sched.task_backlog",
+        "sched.refusal",
     ],
     migrations: &[
         FILES[1],
@@ -61,6 +62,10 @@ pub const SERVICE: Service = Service {
         sql!("0014_quiet_workers.sql"),
         sql!("0015_serializable.sql"),
         sql!("0016_array_tasks.sql"),
+        sql!("0017_turns_and_reviews.sql"),
+        sql!("0018_restore.sql"),
+        sql!("0019_refusals.sql"),
+        sql!("0020_service_list.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -71,9 +76,11 @@ pub const SERVICE: Service = Service {
         FILES[6],
         sql!("jobs/common.sql"),
         sql!("jobs/rollback.sql"),
+        sql!("jobs/restore.sql"),
         sql!("jobs/resources.sql"),
         sql!("jobs/machines.sql"),
         sql!("jobs/lanes.sql"),
+        sql!("jobs/reviews.sql"),
         sql!("jobs/dependencies.sql"),
         sql!("jobs/task_dependencies.sql"),
         sql!("jobs/backlog.sql"),
@@ -89,6 +96,8 @@ pub const SERVICE: Service = Service {
         sql!("jobs/dispatch.sql"),
         sql!("jobs/gang_arrays.sql"),
         sql!("jobs/workers.sql"),
+        sql!("jobs/refusals.sql"),
+        sql!("jobs/logins.sql"),
         sql!("jobs/quiet.sql"),
         sql!("jobs/output.sql"),
         sql!("jobs/search.sql"),
@@ -141,12 +150,15 @@ pub const ACCESS: Service = Service {
         sql!("access/0009_rollback.sql"),
         sql!("access/0010_hooks.sql"),
         sql!("access/0011_array_tasks.sql"),
+        sql!("access/0012_private_variables.sql"),
+        sql!("access/0013_private_rows.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),
         sql!("access/gates.sql"),
         sql!("access/users.sql"),
         sql!("access/quotas.sql"),
+        sql!("access/rollback.sql"),
         sql!("access/privileges.sql"),
     ],
     replaceable: &[],
@@ -187,5 +199,5 @@ pub async fn has_access_rules(client: &Client) -> Result<bool> {
 /// Runs the files in one transaction.
 async fn load_together(client: &Client, lists: &[&[SqlFile]]) -> Result<()> {
     let texts: Vec<&str> = lists.concat().into_iter().map(|(_, sql)| sql).collect();
-    client.script(&texts.join("\n")).await
+    Service::load(client, &texts.join("\n")).await
 }

@@ -1,11 +1,11 @@
 //! Open files: buffered writing, and reporting writes that failed.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dbfs::Kind;
-use dbfs::posix::{FILE_SIZE_MAX, Handle, Inode, Volume, Write};
+use dbfs::posix::{FILE_SIZE_MAX, Handle, History, Inode, Volume, Write};
 use fuser::asynchronous::Result;
 use fuser::{Errno, FopenFlags, WriteFlags};
 use futures::FutureExt;
@@ -40,6 +40,11 @@ pub(crate) struct OpenFile {
     pub locks: Mutex<HeldLocks>,
     pub shrinking: Arc<Shrinking>,
     pub block_size: i32,
+    pub history: History,
+    /// See [`crate::stale`].
+    pub is_stale: AtomicBool,
+    /// True once the mount has stored a write, or has tried to.
+    pub is_written: AtomicBool,
     kind: Mutex<Kind>,
     /// How many transactions have failed, and the error of the last.
     failures: Mutex<(u64, Errno)>,
@@ -88,30 +93,35 @@ impl OpenFile {
         let Some(effects) = buffer.effects() else {
             return Ok(());
         };
+        self.check_fresh()?;
         let (target, fence) = ((self.number, *lock(&self.kind)), lock(&self.locks).fence());
-        if fence.is_none() && state.write_locally(self.number, buffer).await.is_some() {
+        if fence.is_none()
+            && let Some(version) = state.write_locally(self.number, buffer).await
+        {
+            self.history.advance(version);
+            self.is_written.store(true, Ordering::SeqCst);
             return Ok(());
         }
         let write = |volume: Volume| async move {
             volume
-                .write_buffered(target, &buffer.writes, effects, fence)
+                .write_buffered(target, &buffer.writes, effects, fence, &self.history)
                 .await
         };
         let outcome = |kind: &Kind| match kind {
             Kind::Localized => Outcome::Written(buffer),
             _ => Outcome::Unknown,
         };
-        let kind = state
-            .changing_entries(Touched::inode(self.number), write, outcome)
-            .await?;
+        let stored = state.changing_entries(Touched::inode(self.number), write, outcome);
+        let kind = state.note_stored(self, stored.await)?;
         *lock(&self.kind) = kind;
         Ok(())
     }
 }
 
 impl Descriptor {
-    /// Fails if a write has been lost that this descriptor must be told about.
+    /// Fails if the file is stale, or has lost a write that this descriptor must be told about.
     pub fn check(&self) -> Result<()> {
+        self.file.check_fresh()?;
         let (count, error) = *lock(&self.file.failures);
         match count > self.failures_seen.load(Ordering::SeqCst) {
             true => Err(error),
@@ -191,6 +201,9 @@ impl State {
                     locks: Mutex::default(),
                     shrinking: Arc::default(),
                     block_size: inode.block_size,
+                    history: History::new(inode.into()),
+                    is_stale: AtomicBool::new(false),
+                    is_written: AtomicBool::new(false),
                     kind: Mutex::new(inode.kind),
                     failures: Mutex::new((0, Errno::EIO)),
                     failures_reported: AtomicU64::new(0),
@@ -236,6 +249,8 @@ impl State {
         lock(&self.descriptors).remove(&handle);
         let mut files = lock(&self.files);
         match files.get_mut(&file.number) {
+            // `file` is stale, and the inode was opened again.
+            Some((open, _)) if !std::ptr::eq(&**open, file) => {}
             Some((_, descriptors)) if *descriptors > 1 => *descriptors -= 1,
             _ => drop(files.remove(&file.number)),
         }
@@ -258,6 +273,9 @@ impl State {
         let file = &descriptor.file;
         if offset.saturating_add(data.len() as u64) > FILE_SIZE_MAX as u64 {
             return Err(Errno::EFBIG);
+        }
+        if !file.is_dirty() && file.history.newest().number > 0 {
+            self.check_writable(file).await?;
         }
         let mut at = (!append).then_some(offset as i64);
         for piece in data.chunks(Write::bytes_max(file.block_size)) {
@@ -402,7 +420,12 @@ impl State {
     /// For close and fsync. Only an fsync clears a failure: the close may be that of a child process
     /// which has inherited the descriptor and ignores the error.
     pub async fn sync(&self, descriptor: &Descriptor, clears: bool) -> Result<()> {
-        self.flush(&descriptor.file).await;
+        let file = &descriptor.file;
+        // Storing a write makes the same check.
+        if !file.is_dirty() && file.is_written.load(Ordering::SeqCst) {
+            self.check_writable(file).await?;
+        }
+        self.flush(file).await;
         if clears {
             self.store_batch().await;
         } else {

@@ -34,6 +34,7 @@ mod read;
 mod read_ahead;
 mod reply;
 mod shortcut;
+mod stale;
 mod state;
 mod storing;
 mod stream;
@@ -201,6 +202,7 @@ fn hook() -> (dbos_client::RecallHook, Arc<OnceLock<Weak<State>>>) {
         let recall = async move {
             if let Some(state) = state {
                 state.recall(lease).await;
+                state.recalled.notify_one();
             }
         };
         recall.boxed()
@@ -211,6 +213,7 @@ fn hook() -> (dbos_client::RecallHook, Arc<OnceLock<Weak<State>>>) {
 fn start_tasks(state: &Arc<State>) -> JoinSet<()> {
     let (mut tasks, flushed, leased) = (JoinSet::new(), state.clone(), state.clone());
     tasks.spawn(state.clone().store_batches());
+    tasks.spawn(state.clone().follow_written_files());
     tasks.spawn(async move {
         loop {
             tokio::time::sleep(FLUSH).await;

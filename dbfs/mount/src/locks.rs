@@ -104,10 +104,12 @@ impl State {
         let result = self.volume.set_lock(wanted, wait).await;
         let mut held = lock(&file.locks);
         let key = (wanted.is_flock, wanted.owner);
-        match result {
+        match &result {
             Ok(None) => {}
+            // A refusal has changed nothing, and must not tie later requests to an expired mount.
+            Err(error) if !error.is_unknown() => {}
             Ok(Some(false)) => drop(held.owners.remove(&key)),
-            // After an error the lock may have been taken, so the close must release it.
+            // After an unknown outcome the lock may have been taken, so the close must release it.
             Ok(Some(true)) | Err(_) => {
                 held.mount = wanted.mount;
                 held.owners.insert(key, handle);

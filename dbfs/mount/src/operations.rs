@@ -52,11 +52,17 @@ impl AsyncFilesystem for Operations {
         context: &RequestContext,
         ino: INodeNo,
         set: SetAttr,
-        _: Option<FileHandle>,
+        handle: Option<FileHandle>,
         _: bool,
     ) -> Result<AttrResponse> {
-        self.serve(context, self.0.set_attributes(self.0.number(ino), set))
-            .await
+        self.serve(context, async {
+            if let Some(handle) = handle.filter(|_| set.size.is_some()) {
+                let descriptor = self.0.descriptor(handle.0)?;
+                self.0.check_writable(&descriptor.file).await?;
+            }
+            self.0.set_attributes(self.0.number(ino), set).await
+        })
+        .await
     }
 
     async fn readlink(&self, context: &RequestContext, ino: INodeNo) -> Result<PathBuf> {
@@ -453,7 +459,7 @@ impl AsyncFilesystem for Operations {
         &self,
         context: &RequestContext,
         ino: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         offset: u64,
         length: u64,
         mode: FallocateFlags,
@@ -464,6 +470,8 @@ impl AsyncFilesystem for Operations {
             }
             let (inode, stop) = (self.0.number(ino), (offset + length) as i64);
             let fence = self.0.settle(inode).await;
+            let descriptor = self.0.descriptor(handle.0)?;
+            self.0.check_writable(&descriptor.file).await?;
             let zeros = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE;
             let change = |volume: Volume| async move {
                 if mode.intersects(zeros) {

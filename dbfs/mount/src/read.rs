@@ -175,6 +175,7 @@ impl State {
             return Ok(data);
         }
         let file = self.stored(descriptor.file.number).await?;
+        descriptor.file.check_fresh()?;
         if let Some(data) = self.read_cached(descriptor, &file, offset, size) {
             return Ok(data);
         }

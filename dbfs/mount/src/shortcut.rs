@@ -8,6 +8,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use bytes::Bytes;
@@ -137,7 +138,8 @@ impl Shortcut {
         if !descriptor.is_direct || descriptor.file.is_dirty() {
             return None;
         }
-        let file = self.stored(descriptor.file.number)?;
+        let file = self.stored(descriptor.file.number);
+        let file = file.filter(|row| descriptor.file.admits(row))?;
         acting_now(self.state.user_of(&descriptor, thread), || {
             self.state.read_cached(&descriptor, &file, offset, size)
         })
@@ -371,9 +373,13 @@ impl Filesystem for Shortcut {
     ) {
         let number = self.state.number(ino);
         let held = self.state.hold(number);
-        let was_open = self.state.open_file(number).is_some();
+        let open = self.state.open_file(number);
+        let was_open = open.is_some();
         let caller = self.state.callers.of(request.pid());
-        let is_plain = |own: &Inode| !acting_now(caller, || self.state.hides_reads(own, flags.0));
+        let is_plain = |own: &Inode| {
+            open.as_ref().is_none_or(|file| file.admits(own))
+                && !acting_now(caller, || self.state.hides_reads(own, flags.0))
+        };
         let Some(inode) = self.stored(number).filter(is_plain) else {
             return self.rest.open(request, ino, flags, kill, reply);
         };
@@ -394,7 +400,13 @@ impl Filesystem for Shortcut {
         owner: LockOwner,
         reply: ReplyEmpty,
     ) {
-        match self.idle(handle).map(|descriptor| descriptor.check()) {
+        // The close of a written file must find out whether the writes are still there.
+        let is_unwritten = |own: &Arc<Descriptor>| !own.file.is_written.load(Ordering::SeqCst);
+        match self
+            .idle(handle)
+            .filter(is_unwritten)
+            .map(|descriptor| descriptor.check())
+        {
             Some(Ok(())) => reply.ok(),
             Some(Err(error)) => reply.error(error),
             None => self.rest.flush(request, ino, handle, owner, reply),

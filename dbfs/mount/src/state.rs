@@ -9,7 +9,7 @@ use dbfs::posix::{Inode, ROOT, Session, Space, Volume};
 use dbos_client::RangeLeases;
 use fuser::Errno;
 use fuser::asynchronous::Result;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 use crate::cache::Cache;
 use crate::callers::Callers;
@@ -33,6 +33,8 @@ pub(crate) struct State {
     pub leases: Option<RangeLeases>,
     /// It is locked before `nodes` and the promises.
     pub known: Arc<Mutex<Known>>,
+    /// Notified when a lease is recalled.
+    pub recalled: Notify,
     pub write_back: Option<WriteBack>,
     /// As [`Volume::records_reads`].
     pub records_reads: bool,
@@ -106,6 +108,7 @@ impl State {
             owner: options.owner,
             observed: options.observes.then(Default::default),
             known,
+            recalled: Notify::new(),
             leases,
             volume,
             session,
@@ -195,6 +198,7 @@ impl State {
         };
         match found {
             Some(inode) => {
+                self.follow(&inode).await?;
                 self.note(&inode);
                 Ok(inode)
             }

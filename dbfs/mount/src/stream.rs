@@ -196,13 +196,16 @@ impl State {
         let Some(effects) = buffer.effects() else {
             return Ok(false);
         };
+        file.check_fresh()?;
         let fence = lock(&file.locks).fence();
         let Position { claim, offset } = position;
         let data = &buffer.writes[0].data;
         let record = |volume: Volume| async move {
-            (volume.record_extension(&claim, offset, data, effects, fence)).await
+            volume
+                .record_extension(&claim, offset, data, effects, fence, &file.history)
+                .await
         };
-        self.changing(file.number, record).await
+        self.note_stored(file, self.changing(file.number, record).await)
     }
 
     /// Ends the claim on a file, unless its buffers are on their way.

@@ -120,6 +120,7 @@ async fn claimed_inodes(client: &Client) -> Result<HashSet<i64>> {
 /// Finds the trees by skipping from each to the next, because a damaged tree may have no user.
 async fn trees(client: &Client) -> Result<Vec<(i64, String)>> {
     let mut trees = BTreeSet::new();
+    let has_rules = crate::identity(client).await?.is_some();
     for table in ["directory", "fs.xattr", "fs.quota"] {
         let select = format!("SELECT home, user_name FROM {table}");
         let next_home = format!("{select} WHERE home >= $1 ORDER BY home, user_name LIMIT 1");
@@ -132,7 +133,11 @@ async fn trees(client: &Client) -> Result<Vec<(i64, String)>> {
             if rows.is_empty() && home < i64::MAX {
                 rows = client.read_all(&next_home, &[&(home + 1)]).await?;
             }
-            trees.insert((home, user));
+            // A reader does not see all rows.
+            let may_write = "SELECT fs.may($1, $2, 'write')";
+            if !has_rules || first_field(&client.read_all(may_write, &[&home, &user]).await?)? {
+                trees.insert((home, user));
+            }
         }
     }
     Ok(trees.into_iter().collect())

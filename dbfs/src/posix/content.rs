@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use dbos_client::{Error, Result, Row, field, first_field};
 
-use super::{Inode, Volume};
+use super::{History, Inode, Volume};
 use crate::content::copy_overlap;
 use crate::parallel::block_key;
 use crate::{Kind, PARALLEL_BLOCKS_MAX, WRITE_MAX};
@@ -55,6 +55,11 @@ pub(crate) fn check_size(size: i64) -> Result<()> {
     }
 }
 
+fn gone(file: &Inode) -> Error {
+    let message = format!("no such inode: {}", file.number);
+    Error::request(message).sqlstate_is(sqlstate::STALE_FILE_HANDLE)
+}
+
 impl Volume {
     /// Reads up to `length` bytes from `offset`, within the size that `file` has. A concurrent write
     /// may be seen in part, and bytes that a truncation has removed since read as zeros.
@@ -62,10 +67,14 @@ impl Volume {
     pub async fn read(&self, file: &Inode, offset: i64, length: usize) -> Result<Vec<u8>> {
         let length = (file.size - offset).clamp(0, length as i64);
         let mut data = vec![0; length as usize];
-        if length > 0
-            && !self.fill(file, offset, &mut data).await?
-            // Blocks are also missing if the file has become parallel since it was looked up.
-            && file.kind == Kind::Localized
+        if length == 0 || self.fill(file, offset, &mut data).await? {
+            return Ok(data);
+        }
+        if self.is_past() {
+            // Blocks are also missing if the role has lost the right to read the file.
+            self.inode(file.number).await?.ok_or_else(|| gone(file))?;
+        } else if file.kind == Kind::Localized
+            // They are also missing if the file has become parallel since it was looked up.
             && let Some(now) = self.refresh(file).await?
             && now.kind == Kind::Parallel
         {
@@ -118,10 +127,7 @@ impl Volume {
                 .read_all(sql, &self.with_owner(args))
                 .await?;
             let is_inode = |row: &&Row| field::<i64>(row, 0).is_ok_and(|block| block < 0);
-            let Some(inode) = rows.iter().find(is_inode) else {
-                let message = format!("no such inode: {}", file.number);
-                return Err(Error::request(message).sqlstate_is(sqlstate::STALE_FILE_HANDLE));
-            };
+            let inode = rows.iter().find(is_inode).ok_or_else(|| gone(file))?;
             let (size, found): (i64, i32) = (field(inode, 2)?, field(inode, 3)?);
             if std::mem::replace(&mut block_size, found.into()) != i64::from(found) {
                 continue;
@@ -236,6 +242,7 @@ impl Volume {
         writes: &[Write],
         effects: WriteEffects,
         fence: Option<i64>,
+        history: &History,
     ) -> Result<Kind> {
         let offsets: Vec<Option<i64>> = writes.iter().map(|write| write.offset).collect();
         let data: Vec<&[u8]> = writes.iter().map(|write| &write.data[..]).collect();
@@ -249,14 +256,22 @@ impl Volume {
             &effects.drops_set_id,
         ];
         let attempt = || async move {
-            if kind == Kind::Localized && first_field(&self.call("write_buffered", args).await?)? {
-                return Ok(Kind::Localized);
+            if kind == Kind::Localized {
+                let (old, row) = self.call_after(history, "write_buffered", args).await?;
+                if field(&row, 2)? {
+                    return Ok((old, Kind::Localized));
+                }
             }
-            self.call("write_buffered_parallel", args).await?;
-            Ok(Kind::Parallel)
+            let parallel = self.call_after(history, "write_buffered_parallel", args);
+            Ok((parallel.await?.0, Kind::Parallel))
         };
-        self.retrying_on(&[sqlstate::CONFIGURATION_LIMIT_EXCEEDED], attempt)
-            .await
+        let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
+        let (old, kind) = self.retrying_on(&full, attempt).await?;
+        let grown = |size: i64, write: &Write| {
+            size.max(write.offset.unwrap_or(size) + write.data.len() as i64)
+        };
+        history.note_write(old, writes.iter().fold(old.size, grown));
+        Ok(kind)
     }
 
     /// Shortens a file from its end, in as many transactions as that takes.

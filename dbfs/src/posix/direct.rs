@@ -2,12 +2,13 @@
 //! protocol.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use dbos_client::{Client, Params, PartitionKey, Result, field, first_field};
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 
-use super::{Volume, WriteEffects, fresh_number};
+use super::{History, Volume, WriteEffects, fresh_number};
 use crate::parallel::block_key;
 
 /// The right to store blocks of one file directly. Any other change of its content ends it.
@@ -26,6 +27,11 @@ impl BlockClaim {
     fn head_length(&self, offset: i64, data: &[u8]) -> usize {
         let length = (-offset).rem_euclid(self.block_size.into());
         data.len().min(length as usize)
+    }
+
+    /// The permit in the partition of a block's key.
+    fn permit(&self, key: i64) -> i64 {
+        (PartitionKey::Int(key).slot() % self.permits).into()
     }
 }
 
@@ -53,7 +59,15 @@ impl Volume {
     }
 
     /// Claims the blocks that a file has. None if it has holes, and otherwise as [`Self::claim_end`].
-    pub(crate) async fn claim_content(&self, inode: i64) -> Result<Option<BlockClaim>> {
+    pub(crate) async fn claim_content(
+        &self,
+        inode: i64,
+        history: &History,
+    ) -> Result<Option<BlockClaim>> {
+        // The claim gives the file a new version, which could hide that it has gone back.
+        let newest = history.newest();
+        self.call("check_history", &[&inode, &newest.number, &newest.size])
+            .await?;
         self.claim_blocks(inode, false, None).await
     }
 
@@ -89,8 +103,7 @@ impl Volume {
         for (number, block) in (first..).zip(data[head_length..].chunks(claim.block_size as usize))
         {
             let key = block_key(claim.inode, number);
-            let permit = PartitionKey::Int(key).slot() % claim.permits;
-            let share = shares.entry(permit.into()).or_default();
+            let share = shares.entry(claim.permit(key)).or_default();
             share.keys.push(key);
             share.numbers.push(number);
             share.data.push(data.slice_ref(block));
@@ -131,27 +144,66 @@ impl Volume {
         data: &[u8],
         effects: WriteEffects,
         fence: Option<i64>,
+        history: &History,
     ) -> Result<bool> {
+        let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
+        let stop = offset + data.len() as i64;
+        let of_claim: Params<'_> = &[&claim.inode, &claim.id];
+        let marked = self.retrying_on(&full, || self.call("mark_claim", of_claim));
+        let mark: Option<SystemTime> = first_field(&marked.await?)?;
+        if mark.is_none() || !self.has_blocks(claim, offset, stop).await? {
+            return Ok(false);
+        }
         let args: Params<'_> = &[
             &claim.inode,
             &fence,
             &claim.id,
             &offset,
-            &(offset + data.len() as i64),
+            &stop,
             &&data[..claim.head_length(offset, data)],
             &effects.written,
             &effects.drops_capability,
             &effects.drops_set_id,
+            &mark,
         ];
-        let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
-        let recorded = self.retrying_on(&full, || self.call("record_extension", args));
-        first_field(&recorded.await?)
+        let record = || self.call_after(history, "record_marked_extension", args);
+        let (old, row) = self.retrying_on(&full, record).await?;
+        let is_recorded = field(&row, 2)?;
+        if is_recorded {
+            history.note_write(old, stop);
+        }
+        Ok(is_recorded)
+    }
+
+    /// True if what [`Self::put_blocks`] has stored is still there. Each partition has stored its
+    /// blocks in one transaction, so one of them stands for all.
+    async fn has_blocks(&self, claim: &BlockClaim, start: i64, stop: i64) -> Result<bool> {
+        let block_size = i64::from(claim.block_size);
+        let [first, next] = [start, stop].map(|at| (at + block_size - 1) / block_size);
+        let samples: BTreeMap<i64, i64> = (first..next)
+            .map(|number| (claim.permit(block_key(claim.inode, number)), number))
+            .collect();
+        let sql = "SELECT fs.has_block($1, $2, $3)";
+        let reads = samples.into_values().map(|number| async move {
+            let key = block_key(claim.inode, number);
+            let params: Params<'_> = &[&key, &claim.inode, &number];
+            let read = || self.tree.client.read(key, sql, params);
+            first_field::<bool>(&self.retrying(read).await?)
+        });
+        let found = try_join_all(reads).await?;
+        Ok(!found.contains(&false))
     }
 
     /// False if the claim has ended, so that the blocks may be gone.
-    pub(crate) async fn record_overwrite(&self, claim: &BlockClaim) -> Result<bool> {
+    pub(crate) async fn record_overwrite(
+        &self,
+        claim: &BlockClaim,
+        history: &History,
+    ) -> Result<bool> {
         let args: Params<'_> = &[&claim.inode, &claim.id];
-        first_field(&self.call("record_overwrite", args).await?)
+        let (old, row) = self.call_after(history, "record_overwrite", args).await?;
+        history.note_write(old, old.size);
+        field(&row, 2)
     }
 
     /// Ends a claim, and deletes its unrecorded blocks.

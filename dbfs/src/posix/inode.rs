@@ -170,6 +170,14 @@ impl Inode {
         self.kind == Kind::Directory
     }
 
+    /// True if a restore or an undo has replaced the file's only name.
+    pub fn is_retired(&self) -> bool {
+        let is_mark = |top: &str| top.ends_with('r');
+        self.links <= 1
+            && self.parent.starts_with('~')
+            && self.path().split('/').nth(1).is_some_and(is_mark)
+    }
+
     pub fn path(&self) -> String {
         format!("{}/{}", self.parent.trim_end_matches('/'), self.name)
     }
@@ -312,6 +320,14 @@ impl Volume {
             self.shrink(inode, size.unwrap_or(0), fence).await?;
         }
         Ok(())
+    }
+
+    /// Prepares a regular file with the permissions `mode` to replace the one at `path`: it gets that
+    /// one's mode, owner and extended attributes. If `mode` is private, so is the result.
+    pub async fn keep_attributes(&self, inode: i64, path: &str, mode: u32) -> Result<()> {
+        let place = crate::path::Place::parse(path)?;
+        let args: dbos_client::Params<'_> = &[&inode, &place.parent, &place.name, &(mode as i32)];
+        self.call("keep_attributes", args).await.map(drop)
     }
 
     /// Lengthens a file to `size` with a hole. A longer file stays as it is.

@@ -10,6 +10,7 @@ mod check;
 mod content;
 mod direct;
 mod entries;
+mod history;
 mod inode;
 mod leases;
 mod lock;
@@ -32,6 +33,7 @@ pub(crate) use content::check_size;
 pub use content::{Content, FILE_SIZE_MAX, Write, WriteEffects};
 pub use direct::{BlockClaim, end_idle_claims};
 pub use entries::{NewInode, Rename};
+pub use history::{History, Version};
 pub use inode::{Changes, Inode, ROOT};
 pub use leases::LeasedDirectory;
 pub use lock::{Conflict, Lock};
@@ -50,6 +52,7 @@ pub struct Volume {
     lookups: Arc<inode::Lookups>,
     waiting: Option<waiting::Waiting>,
     keeping: Option<Arc<leases::Keeping>>,
+    steps: Option<Arc<history::Steps>>,
 }
 
 impl Volume {
@@ -67,6 +70,7 @@ impl Volume {
             lookups,
             waiting: None,
             keeping: None,
+            steps: None,
         }
     }
 
@@ -148,6 +152,18 @@ impl Volume {
             return Err(Error::request(message).sqlstate_is(sqlstate::INSUFFICIENT_PRIVILEGE));
         }
         let mut params = self.with_owner(args);
+        if let Some(steps) = &self.steps {
+            let sql = history::Steps::statement(sql, params.len());
+            let arguments = steps.arguments();
+            params.extend(
+                arguments
+                    .iter()
+                    .map(|argument| argument as &(dyn ToSql + Sync)),
+            );
+            let rows = self.send(&sql, &params).await?;
+            steps.count();
+            return Ok(rows);
+        }
         let Some(keeping) = &self.keeping else {
             return self.send(sql, &params).await;
         };

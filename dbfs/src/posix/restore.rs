@@ -19,20 +19,24 @@ struct Copier<'a> {
     present: &'a Volume,
     /// The copies of files with several names, by their earlier inode number.
     linked: HashMap<i64, i64>,
+    /// Modes that replace the earlier ones, by the earlier inode number.
+    modes: &'a HashMap<i64, u32>,
     progress: &'a (dyn Fn(i64) + Sync),
 }
 
 impl Volume {
     /// Replaces `path` with what it was in `past`, and returns the number of entries restored.
-    /// `progress` is told the bytes of each piece that was copied.
+    /// `modes` replace the earlier ones of these inodes of `past`. `progress` is told the bytes of
+    /// each piece that was copied.
     pub async fn restore(
         &self,
         past: &Volume,
         path: &str,
+        modes: &HashMap<i64, u32>,
         progress: &(dyn Fn(i64) + Sync),
     ) -> Result<u64> {
         let top = past.resolve(path).await?;
-        self.restore_as(past, top, path, true, progress).await
+        self.copy_in(past, top, path, true, modes, progress).await
     }
 
     /// As [`Volume::restore`], for any entry `top` of `past`, which may be in another cluster.
@@ -45,6 +49,20 @@ impl Volume {
         replace: bool,
         progress: &(dyn Fn(i64) + Sync),
     ) -> Result<u64> {
+        let modes = HashMap::new();
+        self.copy_in(past, top, path, replace, &modes, progress)
+            .await
+    }
+
+    async fn copy_in(
+        &self,
+        past: &Volume,
+        top: Inode,
+        path: &str,
+        replace: bool,
+        modes: &HashMap<i64, u32>,
+        progress: &(dyn Fn(i64) + Sync),
+    ) -> Result<u64> {
         let (directory, name) = match path {
             "/" => (ROOT, None),
             _ => {
@@ -52,23 +70,25 @@ impl Volume {
                 (self.resolve(place.parent).await?.number, Some(place.name))
             }
         };
-        let session = Session::join(self.clone(), format!("restore of {path}")).await?;
+        let session = Session::join(self.clone(), "restore".into()).await?;
         let (staged, holder) = (fresh_number(), session.mount());
         let _handle = session.hold(staged);
-        let mut copier = Copier {
-            past,
-            present: self,
-            linked: HashMap::new(),
-            progress,
-        };
         let restored = async {
+            let (present, _counter) = self.in_steps(&session).await?;
+            let mut copier = Copier {
+                past,
+                present: &present,
+                linked: HashMap::new(),
+                modes,
+                progress,
+            };
             let entries = copier.tree(top, staged).await?;
             if replace {
-                self.graft(staged, directory, name, holder).await?;
+                present.graft(staged, directory, name, holder).await?;
             } else {
                 let parent = Place::parse(path)?.parent;
                 let args: Params<'_> = &[&staged, &holder, &directory, &name, &parent];
-                if self.change(GRAFT_IF_FREE, args).await?.is_empty() {
+                if present.change(GRAFT_IF_FREE, args).await?.is_empty() {
                     let error = Error::request(format!("{path} exists already"));
                     return Err(error.sqlstate_is(sqlstate::DUPLICATE_FILE));
                 }
@@ -83,9 +103,11 @@ impl Volume {
 
     /// Copies one inode of `past` into a directory, and returns the number of the copy.
     pub async fn copy_from(&self, past: &Volume, old: &Inode, directory: i64) -> Result<i64> {
+        let modes = HashMap::new();
         let copier = Copier {
             past,
             present: self,
+            modes: &modes,
             linked: HashMap::new(),
             progress: &|_| (),
         };
@@ -127,10 +149,14 @@ impl Copier<'_> {
         Ok(entries)
     }
 
+    fn mode(&self, old: &Inode) -> u32 {
+        self.modes.get(&old.number).copied().unwrap_or(old.mode)
+    }
+
     async fn inode(&self, old: &Inode, entry: Option<(i64, &str)>, number: i64) -> Result<()> {
         let new = NewInode {
             number,
-            mode: old.mode,
+            mode: self.mode(old),
             uid: old.uid,
             gid: old.gid,
             device: old.device,
@@ -166,7 +192,7 @@ impl Copier<'_> {
 
     async fn attributes(&self, old: &Inode, number: i64) -> Result<()> {
         let changes = Changes {
-            mode: Some(old.mode),
+            mode: Some(self.mode(old)),
             gid: old.gid,
             size: (!old.is_directory()).then_some(old.size),
             accessed: Some(old.accessed),

@@ -155,7 +155,7 @@ impl State {
         match first_field(&rows)? {
             Some(next) => Ok(next),
             None => {
-                tracing::warn!("the mount was silent for too long and has lost its locks");
+                tracing::warn!("the mount has lost its locks, by a long silence or a rollback");
                 self.join(fresh_number()).await
             }
         }
@@ -177,6 +177,12 @@ impl State {
 }
 
 impl Volume {
+    /// True if a session may have files of the tree open.
+    pub async fn is_mounted(&self) -> Result<bool> {
+        let any = "SELECT 1 FROM fs.mount WHERE home = $1 AND user_name = $2 LIMIT 1";
+        Ok(!self.query(any, &[]).await?.is_empty())
+    }
+
     /// Deletes the detached inodes that no session holds, and the unrecorded blocks of dead writers.
     pub async fn collect(&self) -> Result<()> {
         self.collect_detached().await?;

@@ -107,3 +107,30 @@ async fn the_rules_keep_localized_files_in_one_partition() {
         assert!(plan.contains("Partitions: one, of key 1"), "{call}: {plan}");
     }
 }
+
+#[tokio::test]
+async fn a_reader_sees_the_past_only_of_files_that_were_and_are_not_private() {
+    let engine = Engine::kernel().unwrap();
+    let admin = install(&engine).await;
+    let script = "SELECT dbfs_create_user('ann', 1, 4); SELECT fs.share('ann', 'bob', 'read');
+        SELECT fs.create_inode(1, 'ann', -1, 'opened', 1, 33152, 0, 0, 0, 4, 'a');
+        SELECT fs.create_inode(1, 'ann', -1, 'closed', 2, 33188, 0, 0, 0, 4, 'b');
+        SELECT fs.create_inode(1, 'ann', -1, 'moved', 3, 33188, 0, 0, 0, 4, 'c');
+        SELECT fs.create_inode(1, 'ann', -1, 'deleted', 4, 33188, 0, 0, 0, 4, 'd');
+        SELECT fs.create_inode(1, 'ann', -1, 'private', 5, 16832, 0, 0, 0, 4, NULL)";
+    admin.script(script).await.unwrap();
+    let bob = connect(&url_as(&engine.target.to_string(), "bob")).await;
+    let stamp = query(&bob, "SELECT stamp FROM dbos.clock").await;
+    let script = "UPDATE directory SET mode = 33188 + 33152 - mode WHERE file_id < 3;
+        SELECT fs.rename(1, 'ann', -1, 'moved', 5, 'moved', 'refuse');
+        SELECT dbfs_delete(1, 'ann', '/', 'deleted')";
+    admin.script(script).await.unwrap();
+    for (column, table, seen) in [
+        ("name", "directory", "deleted"),
+        ("file_id::text", "localized_file", "4"),
+    ] {
+        let sql =
+            format!("SELECT string_agg({column}, ' ') FROM {table} AS OF SYSTEM TIME {stamp}");
+        assert_eq!(query(&bob, &sql).await, seen);
+    }
+}

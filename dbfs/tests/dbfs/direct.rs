@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use dbfs::posix::{BlockClaim, Changes, Volume, WriteEffects};
+use dbfs::posix::{BlockClaim, Changes, History, Session, Volume, WriteEffects};
 use dbfs::{FileSystem, Kind, NewUser, Tree};
 use dbos_client::{Client, first_field};
 use testkit::sql::query;
@@ -76,7 +76,7 @@ async fn record(volume: &Volume, claim: &BlockClaim, offset: i64) -> dbos_client
         drops_capability: false,
         drops_set_id: false,
     };
-    (volume.record_extension(claim, offset, &NEW, effects, None)).await
+    (volume.record_extension(claim, offset, &NEW, effects, None, &History::default())).await
 }
 
 #[tokio::test]
@@ -201,7 +201,7 @@ async fn a_writer_that_dies_at_any_step_leaves_all_or_nothing_and_no_block() {
             expected.resize(500, 0);
             assert_eq!(file.content().await, expected, "step {stop}");
             if has_ended {
-                assert_eq!(stop as usize, client.topology().leaders.len().min(12) + 3);
+                assert_eq!(stop as usize, client.topology().leaders.len().min(12) + 4);
                 break;
             }
         }
@@ -253,8 +253,9 @@ async fn a_quota_and_an_expired_mount_refuse_the_record() {
         };
         let fenced = file
             .volume
-            .record_extension(&claim, 40, &NEW, effects, Some(77));
-        assert_eq!(fenced.await.unwrap_err().sqlstate(), Some("FS005"));
+            .record_extension(&claim, 40, &NEW, effects, Some(77), &History::default())
+            .await;
+        assert_eq!(fenced.unwrap_err().sqlstate(), Some("FS005"));
         let quota = "SELECT fs.set_quota(home, user_name, 100) FROM fs_user";
         client.script(quota).await.unwrap();
         let refused = record(&file.volume, &claim, 40).await.unwrap_err();
@@ -371,5 +372,41 @@ async fn many_pieces_of_several_files_are_written_in_their_order() {
         for (path, content) in paths.into_iter().zip(expected) {
             assert_eq!(tree.read_all(path).await.unwrap(), content, "{path}");
         }
+    }
+}
+
+#[tokio::test]
+async fn writers_notice_what_a_rollback_has_taken() {
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let client = installed(&engine).await;
+        let file = File::create(&client, "u").await;
+        let claim = file.claim_end().await;
+        assert!(
+            file.volume
+                .put_blocks(&claim, 40, &NEW.to_vec().into())
+                .await
+        );
+        let lose_blocks = format!("DELETE FROM parallel_file WHERE block_no * {BLOCK} >= 40");
+        client.script(&lose_blocks).await.unwrap();
+        assert!(!record(&file.volume, &claim, 40).await.unwrap());
+        assert_eq!(file.content().await, OLD);
+
+        let mut writer = file.tree.block_writer("/f").await.unwrap();
+        writer.write(1, vec![1].into()).await.unwrap();
+        let session = Session::join(file.volume.clone(), "copy".into())
+            .await
+            .unwrap();
+        let (copy, _counter) = file.volume.in_steps(&session).await.unwrap();
+        let step = || copy.set_xattr(file.inode, b"user.a", Some(b"b"), None);
+        step().await.unwrap();
+        step().await.unwrap();
+        client
+            .script("UPDATE directory SET version = version - 1")
+            .await
+            .unwrap();
+        assert_eq!(step().await.unwrap_err().sqlstate(), Some("FS116"));
+        let refused = writer.write(1, vec![2].into()).await.unwrap_err();
+        assert_eq!(refused.sqlstate(), Some("FS116"));
     }
 }

@@ -8,7 +8,7 @@
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use dbfs::posix::{BlockClaim, Changes, Volume, WriteEffects};
+use dbfs::posix::{BlockClaim, Changes, History, Volume, WriteEffects};
 use dbfs::{FileSystem, Kind, NewUser, Tree};
 use dbos_client::{Client, first_field};
 use rand::rngs::StdRng;
@@ -174,9 +174,15 @@ impl Simulation {
                 drops_capability: false,
                 drops_set_id: false,
             };
-            let record =
-                self.volume
-                    .record_extension(&writer.claim, offset as i64, &data, effects, None);
+            let history = History::default();
+            let record = self.volume.record_extension(
+                &writer.claim,
+                offset as i64,
+                &data,
+                effects,
+                None,
+                &history,
+            );
             if record.await.unwrap() {
                 self.model.resize(offset, 0);
                 self.model.extend(data);

@@ -102,6 +102,7 @@ RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     PERFORM mq_core.require('sub', in_proof, 'sub:' || in_name, 'own');
-    PERFORM mq_core.drop_queue('sub:' || in_name, true);
+    PERFORM mq_core.drop_queue('sub:' || in_name,
+                               (SELECT idle_s IS NOT NULL FROM mq.shard WHERE home = 'sub' AND shard = 'sub:' || in_name));
 END
 $$;

@@ -1,16 +1,10 @@
 -- Subscriptions. A receive copies messages from the topics into the subscription's shard, where they
 -- are leased and acknowledged like those of a queue. in_home is 'sub', or the home of a topic's shard.
 
--- True if a subscription gets a topic's messages. The access rules replace this function.
-CREATE OR REPLACE FUNCTION mq.is_fed(in_home text, in_shard text, in_topic text) RETURNS bool LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN true;
-END
-$$;
-
 -- Copies a topic's messages with offsets from in_first to in_last into a shard that the caller has locked.
 -- It stops when in_ready are deliverable, in_room messages or in_free bytes are copied, or in_steps are
--- read. It counts those that are older than the retention as `stale`. `next` is the first unread offset.
+-- read. A temporary subscription counts those that are older than the retention as `stale`. `next` is the
+-- first unread offset.
 CREATE OR REPLACE FUNCTION mq.copy_topic(in_home text, in_shard text, in_topic text, in_first int8, in_last int8,
                                          in_at timestamptz, in_ready int4, in_room int8, in_free int8, in_steps int4,
                                          OUT next int8, OUT ready int4, OUT copied int4, OUT bytes int8, OUT steps int4,
@@ -26,6 +20,7 @@ DECLARE
     seen      int4;
     p         record;
     is_due    bool;
+    is_lossy  bool;
 BEGIN
     SELECT in_at - retention_s * interval '1 second' INTO oldest FROM mq.topic WHERE home = in_home AND topic = in_topic;
     ready := 0;
@@ -43,7 +38,10 @@ BEGIN
             END IF;
             steps := steps + 1;
             last := p.id;
-            IF p.sent_at <= oldest THEN
+            IF p.sent_at <= oldest AND is_lossy IS NULL THEN
+                SELECT idle_s IS NOT NULL INTO is_lossy FROM mq.shard WHERE home = in_home AND shard = in_shard;
+            END IF;
+            IF p.sent_at <= oldest AND is_lossy THEN
                 stale := stale + 1;
                 CONTINUE;
             ELSIF NOT is_fed THEN
@@ -166,6 +164,24 @@ BEGIN
 END
 $$;
 
+-- As mq.first_offset, for a cursor that is at in_unread. It skips the messages that are older than the
+-- retention and are only kept for another group.
+CREATE OR REPLACE FUNCTION mq.start_offset(in_home text, in_topic text, in_offset int8, in_time timestamptz, in_unread int8)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    first  int8 := mq.first_offset(in_home, in_topic, in_offset, in_time);
+    oldest timestamptz;
+BEGIN
+    SELECT clock_timestamp() - retention_s * interval '1 second' INTO oldest FROM mq.topic
+        WHERE home = in_home AND topic = in_topic;
+    PERFORM 1 FROM mq.publication WHERE home = in_home AND topic = in_topic AND id = first AND sent_at < oldest;
+    IF NOT FOUND OR first >= in_unread THEN
+        RETURN first;
+    END IF;
+    RETURN least(in_unread, mq.first_offset(in_home, in_topic, first, oldest));
+END
+$$;
+
 -- Makes a subscription continue at an offset or a time, or with new messages if both are NULL. Its
 -- open deliveries end, and its dead letters stay.
 CREATE OR REPLACE FUNCTION mq.replay(in_name text, in_offset int8 DEFAULT NULL, in_time timestamptz DEFAULT NULL)
@@ -191,7 +207,7 @@ BEGIN
         END IF;
         UPDATE mq.topic_cursor
             SET next_offset = CASE WHEN in_offset IS NOT NULL OR in_time IS NOT NULL
-                                   THEN mq.first_offset(own, topic, in_offset, in_time) END
+                                   THEN mq.start_offset(own, topic, in_offset, in_time, next_offset) END
             WHERE home = own AND shard = name;
     END LOOP;
     PERFORM mq.purge(queue);
@@ -246,6 +262,7 @@ BEGIN
 END
 $$;
 
+-- Removes a subscription. A durable one must have no message and no dead letter.
 CREATE OR REPLACE FUNCTION mq.unsubscribe(in_name text) RETURNS void LANGUAGE sql AS $$
-    SELECT mq.drop_queue('sub:' || in_name, true)
+    SELECT mq.drop_queue('sub:' || in_name, (SELECT idle_s IS NOT NULL FROM mq.shard WHERE home = 'sub' AND shard = 'sub:' || in_name))
 $$;

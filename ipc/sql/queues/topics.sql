@@ -1,5 +1,12 @@
 -- Publishing to topics, and trimming them. in_home is 'sub', or the home of a topic's shard.
 
+-- True if a subscription gets a topic's messages. The access rules replace this function.
+CREATE OR REPLACE FUNCTION mq.is_fed(in_home text, in_shard text, in_topic text) RETURNS bool LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN true;
+END
+$$;
+
 -- In a pattern, `*` stands for one part of a name, and a final `>` for one or more.
 CREATE OR REPLACE FUNCTION mq.matches(in_pattern text, in_topic text) RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
@@ -47,8 +54,45 @@ CREATE OR REPLACE FUNCTION mq.count_from(in_offsets int8[], in_first int8) RETUR
     SELECT count(*) FROM unnest(in_offsets) o WHERE o >= in_first
 $$;
 
--- Deletes up to 2,000 of the oldest messages that are beyond the topic's retention. A subscription that
--- has not copied them counts them as missed. The caller has locked the stream.
+-- The durable group that is furthest behind in a topic, and its first unread offset. NULL if none is behind.
+CREATE OR REPLACE FUNCTION mq.slowest_group(in_home text, in_topic text, OUT name text, OUT first int8)
+LANGUAGE plpgsql AS $$
+DECLARE
+    c record;
+BEGIN
+    FOR c IN SELECT shard, next_offset FROM mq.topic_cursor
+             WHERE home = in_home AND topic = in_topic AND next_offset IS NOT NULL ORDER BY next_offset LOOP
+        SELECT substring(queue, 5) INTO name FROM mq.shard WHERE home = in_home AND shard = c.shard AND idle_s IS NULL;
+        -- A group without the right to receive must not stop the publishers.
+        IF FOUND AND mq.is_fed(in_home, c.shard, in_topic) THEN
+            first := c.next_offset;
+            RETURN;
+        END IF;
+    END LOOP;
+    name := NULL;
+END
+$$;
+
+-- Raises an error if a durable group keeps a topic above its limits.
+CREATE OR REPLACE FUNCTION mq.check_topic_room(in_home text, in_topic text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    g record;
+BEGIN
+    PERFORM 1 FROM mq.topic WHERE home = in_home AND topic = in_topic AND (messages > max_messages OR bytes > max_bytes);
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    SELECT * INTO g FROM mq.slowest_group(in_home, in_topic);
+    IF g.first <= (SELECT id FROM mq.publication WHERE home = in_home AND topic = in_topic ORDER BY id LIMIT 1) THEN
+        RAISE EXCEPTION 'topic % is full of messages that group % has not read', in_topic, g.name USING ERRCODE = '53400',
+            HINT = format('run its subscriber, raise the limits with `dbos topic create %s`, or run `dbos topic unsubscribe %s`',
+                          in_topic, g.name);
+    END IF;
+END
+$$;
+
+-- Deletes up to 2,000 of the oldest messages that are beyond the topic's retention, and that no durable
+-- group still has to copy. Any other subscription counts them as missed. The caller has locked the stream.
 CREATE OR REPLACE FUNCTION mq.trim_topic(in_home text, in_topic text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     t      timestamptz := clock_timestamp();
@@ -59,7 +103,9 @@ DECLARE
     freed  int8 := 0;
     next   timestamptz;
     gone   int8[] := '{}';
+    held   int8;
 BEGIN
+    SELECT first INTO held FROM mq.slowest_group(in_home, in_topic);
     SELECT * INTO k FROM mq.topic WHERE home = in_home AND topic = in_topic;
     LOOP
         SELECT id, size, sent_at INTO p FROM mq.publication WHERE home = in_home AND topic = in_topic AND id > last
@@ -70,6 +116,10 @@ BEGIN
             next := t;
         END IF;
         EXIT WHEN next > t OR count = 2000;
+        IF p.id >= held THEN
+            next := mq.after(t, least(k.retention_s, 60));
+            EXIT;
+        END IF;
         DELETE FROM mq.publication WHERE home = in_home AND topic = in_topic AND id = p.id;
         last := p.id;
         count := count + 1;
@@ -147,6 +197,7 @@ BEGIN
         RETURNING trim_at <= t OR messages > max_messages OR bytes > max_bytes INTO is_due;
     IF is_due THEN
         PERFORM mq.trim_topic(in_home, in_topic);
+        PERFORM mq.check_topic_room(in_home, in_topic);
     END IF;
 END
 $$;

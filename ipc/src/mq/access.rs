@@ -26,6 +26,7 @@ pub const ACCESS: Service = Service {
         sql_file!("access/requests.sql"),
         sql_file!("access/entry_points.sql"),
         sql_file!("access/sharing.sql"),
+        sql_file!("access/rollback.sql"),
     ],
     replaceable: &[],
 };

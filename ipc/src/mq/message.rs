@@ -99,10 +99,12 @@ impl Delivery {
     }
 }
 
-/// Parses the column `headers`. The server accepts deeper nesting and larger numbers than the parser.
-/// Such headers must not fail a whole batch, so they become one string under the name `json`.
+/// Parses the column `headers`. The server accepts deeper nesting than the parser. Such headers
+/// must not fail a whole batch, so they become one string under the name `json`. A number that a
+/// double would round becomes a string too.
 pub fn parse_headers(text: &str) -> Headers {
-    serde_json::from_str(text)
+    dbos_text::json::parse(text)
+        .and_then(serde_json::from_value)
         .unwrap_or_else(|_| Headers::from_iter([("json".into(), text.into())]))
 }
 

@@ -6,7 +6,9 @@ use dbos_client::{Params, Result, Row, first_field};
 
 use super::{Broker, TOPICS_HOME, seconds};
 
-/// What a topic keeps. A limit that is `None` gets its default, or stays as it is.
+/// What a topic keeps, besides the messages that a durable group has not read.
+///
+/// A limit that is `None` gets its default, or stays as it is.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Retention {
     pub time: Option<Duration>,
@@ -93,6 +95,7 @@ impl Broker {
             .map(drop)
     }
 
+    /// 55000 if a durable group has messages or dead letters. [`Broker::remove_queue`] can discard them.
     pub async fn unsubscribe(&self, name: &str) -> Result<()> {
         self.call("SELECT mq.unsubscribe($1)", &[&name])
             .await

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 
 use crate::certificates;
+pub use crate::protocol::RollBack;
 use crate::protocol::{
     AddNode, Admin, Answer, Call, FrameReader, Hello, PROTOCOL, PROTOCOL_OLDEST, admin, answer,
     call, encode_frame, frame, from_failure,
@@ -44,6 +45,8 @@ pub struct RollbackProgress {
     /// The objects whose definitions have changed.
     #[serde(default)]
     pub objects: Vec<ChangedObject>,
+    /// The later revocations, policies, marks and opt-outs that did not go back.
+    pub kept: Vec<ChangedObject>,
     pub failure: Option<RollbackFailure>,
 }
 
@@ -124,22 +127,9 @@ impl Administration<'_> {
         })
     }
 
-    /// Begins to bring all tables back to `time`, as AS OF SYSTEM TIME takes it; the node asked does the work.
-    pub async fn roll_back(&self, time: &str) -> Result<()> {
-        let work = admin::Work::RollBack(time.to_owned());
-        self.ask(work).await.map(drop)
-    }
-
-    /// As `roll_back`, for the tables with these names. Without a name, all tables go back.
-    pub async fn roll_back_tables(&self, time: &str, tables: &[String]) -> Result<()> {
-        if tables.is_empty() {
-            return self.roll_back(time).await;
-        }
-        let work = admin::Work::RollBackTables(crate::protocol::RollBackTables {
-            time: time.to_owned(),
-            tables: tables.to_vec(),
-        });
-        self.ask(work).await.map(drop)
+    /// Begins a rollback. The node that is asked does the work.
+    pub async fn roll_back(&self, request: RollBack) -> Result<()> {
+        self.ask(admin::Work::RollBack(request)).await.map(drop)
     }
 
     /// How far the rollback is that the node runs, or ran last; 42704 if there is none.

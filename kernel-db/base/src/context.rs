@@ -51,6 +51,9 @@ pub struct Context {
     /// None on the trunk.
     #[prost(message, optional, tag = "11")]
     pub branch: Option<crate::branch::Branch>,
+    /// `settings` names a job or a workflow. Each written row asks for this, so it is stored.
+    #[prost(bool, tag = "20")]
+    pub has_job_or_workflow: bool,
 }
 
 /// A change that a statement makes to its connection's settings.
@@ -110,6 +113,20 @@ impl Context {
             Some(value) => self.settings.insert(name.to_string(), value),
             None => self.settings.remove(name),
         };
+        if name.starts_with("dbos.") {
+            self.find_job_or_workflow();
+        }
+    }
+
+    /// Replaces all settings.
+    pub fn put_all(&mut self, settings: &BTreeMap<String, String>) {
+        self.settings.clone_from(settings);
+        self.find_job_or_workflow();
+    }
+
+    fn find_job_or_workflow(&mut self) {
+        let is_set = |name: Option<&str>| name.is_some_and(|name| !name.is_empty());
+        self.has_job_or_workflow = is_set(self.job()) || is_set(self.setting("dbos.workflow"));
     }
 
     /// Applies a change and records it for the connection. It replaces the changes that it hides.

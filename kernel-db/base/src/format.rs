@@ -3,18 +3,51 @@
 //! A program writes the formats of the protocol version before its own at any time, so those need
 //! no entry here. `docs/internals/upgrades.md` describes the switch.
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// The active protocol version of this process's node. 0 outside a node.
+static ACTIVE: AtomicU32 = AtomicU32::new(0);
+
+/// Tells [`Format::is_active`] the node's active protocol version.
+pub fn raise_active(active: u32) {
+    ACTIVE.fetch_max(active, Ordering::SeqCst);
+}
+
 /// Something stored or sent that the previous release cannot handle. Each new format is a variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {}
+pub enum Format {
+    /// `Lock::session`, and a partition's record that sessions hold advisory locks.
+    SessionLocks,
+    /// `Database::had_roles`.
+    DroppedRoles,
+    /// `Stage::amendments`: the rows that a rollback keeps.
+    RollbackAmendments,
+    /// `Meta::since` in the catalogue.
+    RightStarts,
+    /// The journal's notes of writes without capture, and of schema changes.
+    Notes,
+}
 
 impl Format {
     /// The protocol version that introduced the format.
     pub const fn since(self) -> u32 {
-        match self {}
+        match self {
+            Self::SessionLocks => 16,
+            Self::DroppedRoles => 16,
+            Self::RollbackAmendments => 16,
+            Self::RightStarts => 16,
+            Self::Notes => 16,
+        }
     }
 
     /// True if a node may write the format while the protocol version `active` is active.
     pub const fn is_writable(self, active: u32) -> bool {
         active >= self.since()
+    }
+
+    /// As `is_writable`, for code that cannot reach its node. Outside a node it is true.
+    pub fn is_active(self) -> bool {
+        let active = ACTIVE.load(Ordering::SeqCst);
+        active == 0 || self.is_writable(active)
     }
 }

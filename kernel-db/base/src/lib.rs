@@ -17,7 +17,9 @@
 //! * [`meter`]: the memory and processor time of a running statement.
 //! * [`notifications`]: the log of committed notifications.
 //! * [`overtime`]: extra time for a statement that makes progress.
+//! * [`owner`]: the names that stand for `dbos` on a cluster without logins.
 //! * [`pushdown`]: scans that run inside the partitions.
+//! * [`random`]: the state of a transaction's random values.
 //! * [`scratch`]: temporary files of large transactions.
 //! * [`sequence`]: the state of a sequence.
 //! * [`shared`]: copies of short byte strings.
@@ -46,7 +48,9 @@ pub mod meter;
 pub mod notifications;
 pub mod overlay_record;
 pub mod overtime;
+pub mod owner;
 pub mod pushdown;
+pub mod random;
 mod restart;
 pub mod schema_version;
 pub mod scratch;

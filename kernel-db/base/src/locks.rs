@@ -39,3 +39,5 @@ impl LockMode {
 
 /// The start of an advisory lock's key: in the key space of the counters, under the id 0.
 pub const ADVISORY: &[u8] = b"\0\0\0\x01\0\0\0\0\0\0a";
+/// The first key behind those of the advisory locks.
+pub const ADVISORY_END: &[u8] = b"\0\0\0\x01\0\0\0\0\0\0b";

@@ -10,6 +10,7 @@ const YIELDED: &str = "DB010";
 const SESSION_LOCK: &str = "DB011";
 const TABLE_BUSY: &str = "DB012";
 const SCHEMA_LOCK: &str = "DB014";
+const OTHER_PARTITIONS: &str = "DB015";
 
 /// Why a run must be repeated. The run has had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,10 +29,12 @@ pub enum Restart {
     TableBusy,
     /// The gateway must provide the schema locks or the ids that a DDL statement has asked for.
     SchemaLock,
+    /// The plan for an earlier time may read partitions that today's plan does not.
+    OtherPartitions,
 }
 
 impl Restart {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::TooLong,
         Self::Waits,
         Self::OutOfTurn,
@@ -39,6 +42,7 @@ impl Restart {
         Self::SessionLock,
         Self::TableBusy,
         Self::SchemaLock,
+        Self::OtherPartitions,
     ];
 
     /// The SQLSTATE that stands for it in the peer protocol and in the log.
@@ -51,6 +55,7 @@ impl Restart {
             Self::SessionLock => SESSION_LOCK,
             Self::TableBusy => TABLE_BUSY,
             Self::SchemaLock => SCHEMA_LOCK,
+            Self::OtherPartitions => OTHER_PARTITIONS,
         }
     }
 

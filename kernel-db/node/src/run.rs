@@ -237,6 +237,8 @@ fn limits(config: &NodeConfig, loops: &Loops) -> pg::Limits {
         requests: pg::Budget::within(request_bytes as usize, memory::check_room),
         kept: pg::Budget::within(kept_bytes as usize, memory::check_room),
         unsent: Arc::clone(&loops.node.unsent),
+        // All nodes together leave half of a partition's queue to the other transactions.
+        pipelined: pg::Pipelined::new(config.queue_max as usize / 2 / config.nodes.len().max(1)),
         drain: DRAIN,
         ..pg::Limits::default()
     };

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 
 use pgwire::messages::response::TransactionStatus;
 
@@ -24,6 +25,8 @@ pub struct Activity {
     pub aborted: Cell<bool>,
     /// When the client was last told that the server is ready.
     pub ready_us: Cell<i64>,
+    /// The connection ends at this time, because its advisory locks may then be another's.
+    pub locks_expire: Cell<Option<Instant>>,
     /// The reason, once the connection is to end.
     terminated: RefCell<Option<Error>>,
     waker: RefCell<Waker>,
@@ -38,6 +41,7 @@ impl Activity {
             transaction_us: Cell::default(),
             aborted: Cell::default(),
             ready_us: Cell::new(now),
+            locks_expire: Cell::default(),
             terminated: RefCell::default(),
             waker: RefCell::new(Waker::noop().clone()),
         }
@@ -59,6 +63,12 @@ impl Activity {
         self.terminate_with(Error::new(sqlstate::ADMIN_SHUTDOWN, message));
     }
 
+    /// Why a connection ends whose advisory lock could not be renewed.
+    pub fn lost_lock() -> Error {
+        let message = "terminating connection: it has lost an advisory lock";
+        Error::new(sqlstate::ADMIN_SHUTDOWN, message)
+    }
+
     pub fn terminate_with(&self, reason: Error) {
         self.terminated.borrow_mut().get_or_insert(reason);
         self.waker.borrow().wake_by_ref();
@@ -67,6 +77,12 @@ impl Activity {
     pub(crate) fn poll_terminated(&self, cx: &Context<'_>) -> Poll<Error> {
         if let Some(reason) = self.terminated.take() {
             return Poll::Ready(reason);
+        }
+        // After a pause of the process, a request may be seen before the timer that ends the lock.
+        if let Some(end) = self.locks_expire.get()
+            && Instant::now() >= end
+        {
+            return Poll::Ready(Self::lost_lock());
         }
         self.waker.borrow_mut().clone_from(cx.waker());
         Poll::Pending

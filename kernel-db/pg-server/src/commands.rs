@@ -174,7 +174,7 @@ impl Reader {
             self.took_effect(changed);
         }
         let mut context = Context::clone(&self.info.context());
-        context.settings.clone_from(self.settings.values());
+        context.put_all(self.settings.values());
         if self.saved.is_none() {
             context.transaction_id = 0;
         }

@@ -229,7 +229,9 @@ impl Queue {
     }
 
     pub fn has_room(&self) -> bool {
-        self.parts.borrow().len() < self.limit && self.bytes.get() < PENDING_BYTES
+        self.parts.borrow().len() < self.limit
+            && self.bytes.get() < PENDING_BYTES
+            && self.running.has_room()
     }
 
     /// True if another result may be asked for, if it is like those before it.

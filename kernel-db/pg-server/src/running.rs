@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures::StreamExt;
@@ -11,6 +12,7 @@ use futures::stream::FuturesOrdered;
 
 use super::backend::{Failed, Lane, Outcome};
 use super::direct::{DirectCalls, DirectReply};
+use super::pipelined::{FREE_DEPTH, Pipelined};
 use kernel_base::error::{Error, Result};
 
 type Finished = Result<Vec<Outcome>, Failed>;
@@ -23,17 +25,31 @@ pub struct Running {
     /// Of both paths.
     count: Cell<usize>,
     lane: Cell<Lane>,
+    pipelined: Arc<Pipelined>,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let counted = self.count.get().saturating_sub(FREE_DEPTH);
+        self.pipelined.remove(counted);
+    }
 }
 
 impl Running {
-    pub fn new(direct: Option<Rc<dyn DirectCalls>>) -> Self {
+    pub fn new(direct: Option<Rc<dyn DirectCalls>>, pipelined: Arc<Pipelined>) -> Self {
         Self {
             general: RefCell::default(),
             finished: RefCell::default(),
             direct,
             count: Cell::new(0),
             lane: Cell::new(Lane::Any),
+            pipelined,
         }
+    }
+
+    /// False while the connection must wait for the end of one of its transactions.
+    pub fn has_room(&self) -> bool {
+        self.count.get() < FREE_DEPTH || self.pipelined.has_room()
     }
 
     /// The backend's short path, if it has one.
@@ -61,7 +77,15 @@ impl Running {
         if self.count.get() == 0 || lane != Lane::Any {
             self.lane.set(lane);
         }
-        self.count.set(self.count.get() + 1);
+        if self.count.replace(self.count.get() + 1) >= FREE_DEPTH {
+            self.pipelined.add();
+        }
+    }
+
+    fn remove(&self) {
+        if self.count.replace(self.count.get() - 1) > FREE_DEPTH {
+            self.pipelined.remove(1);
+        }
     }
 
     /// The result of the oldest transaction, which is on the general path.
@@ -70,7 +94,7 @@ impl Running {
             None => ready!(self.general.borrow_mut().poll_next_unpin(cx)),
             finished => finished,
         };
-        self.count.set(self.count.get() - 1);
+        self.remove();
         Poll::Ready(next.unwrap_or_else(lost))
     }
 
@@ -81,7 +105,7 @@ impl Running {
             None => Poll::Ready(DirectReply::General(lost())),
         };
         if reply.is_ready() {
-            self.count.set(self.count.get() - 1);
+            self.remove();
             return reply;
         }
         // Later transactions have deadlines, and a retry of the oldest may wait for their ends.

@@ -28,6 +28,7 @@ use super::dispatch::{Arrival, Dispatcher, Seat, Transfer};
 use super::listener::{Listener, OFFER};
 use super::local_users::check_local_user;
 use super::login::Gate;
+use super::pipelined::Pipelined;
 use super::queue::Queue;
 use super::reader::Reader;
 use super::reply;
@@ -57,6 +58,8 @@ pub struct Limits {
     pub unsent: Arc<Unsent>,
     /// Unanswered Syncs of one connection; past it nothing more is read from it.
     pub pending: usize,
+    /// Transactions of all deep pipelines; past it nothing more is read from those connections.
+    pub pipelined: Arc<Pipelined>,
     /// Time to send the startup message and, on a secure node, to log in.
     pub startup: Duration,
     /// Time that connections get to receive what is running when the node stops.
@@ -72,6 +75,7 @@ impl Default for Limits {
             kept: Budget::new(256 << 20),
             unsent: Unsent::new(256 << 20),
             pending: 1_024,
+            pipelined: Pipelined::new(8_192),
             startup: Duration::from_secs(10),
             drain: Duration::from_secs(2),
         }
@@ -449,11 +453,8 @@ struct Started {
 
 impl Started {
     fn new(pid: i32, peer: String, hello: Hello, context: Context) -> Self {
-        let context = Context {
-            pid,
-            settings: hello.settings.values().clone(),
-            ..context
-        };
+        let mut context = Context { pid, ..context };
+        context.put_all(hello.settings.values());
         let info = Rc::new(ConnInfo::new(
             peer,
             hello.session,
@@ -474,7 +475,10 @@ impl Started {
             shared.limits.pending,
             Share::of(&shared.limits.requests),
             Arc::clone(&shared.limits.unsent),
-            Running::new(shared.backend.direct_calls(&info)),
+            Running::new(
+                shared.backend.direct_calls(&info),
+                Arc::clone(&shared.limits.pipelined),
+            ),
         ));
         let names: Vec<_> = self.settings.all(false).map(|(name, _)| name).collect();
         let mut reader = Reader::new(

@@ -63,7 +63,7 @@ impl Client {
     }
 
     pub fn connect(port: u16) -> Self {
-        Self::connect_with(port, &[("user", "tester")])
+        Self::connect_with(port, &[("user", "postgres")])
     }
 
     pub fn connect_with(port: u16, pairs: &[(&str, &str)]) -> Self {

@@ -102,7 +102,7 @@ async fn a_lock_guards_a_read_followed_by_a_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_node_frees_its_locks_and_closes_the_holders_of_those_it_kept() {
+async fn a_dead_node_frees_its_locks_and_gives_no_other_session_s_away() {
     let mut cluster = Cluster::start(3, 3, 3, Durability::Fsync);
     let first = cluster.connect(1).await;
     cluster.ready(&first).await;
@@ -125,13 +125,58 @@ async fn a_dead_node_frees_its_locks_and_closes_the_holders_of_those_it_kept() {
     )
     .await;
     cluster.kill(victim);
-    for key in ["0", "1", "2", "3"] {
+    for key in ["1", "2", "3"] {
         becomes_free(&other, key).await;
     }
-    testkit::wait_until("the holder is disconnected", || holder.is_closed());
+    // After a slow election the holder has been stopped.
+    assert!(!is_free(&other, "0").await || holder.simple_query("SELECT 1").await.is_err());
     // A transaction that has lost its lock must not commit.
     assert_eq!(
         state(&in_block, "INSERT INTO t VALUES (1); COMMIT").await,
         "40001"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_session_keeps_its_locks_through_a_handover_and_stops_before_they_expire() {
+    let mut cluster = Cluster::steady(3, 1, 3, Durability::Memory);
+    let first = cluster.connect(1).await;
+    cluster.ready(&first).await;
+    let leader = cluster.leader(&first, 0).await;
+    let holder_node = leader % 3 + 1;
+    let holder = cluster.connect(holder_node).await;
+    let other = cluster.connect(holder_node % 3 + 1).await;
+    query(&holder, "CREATE TABLE t (k int PRIMARY KEY)").await;
+    query(
+        &holder,
+        "SELECT pg_advisory_lock(1), pg_advisory_lock_shared(2)",
+    )
+    .await;
+
+    // A node that is told to stop hands its leaderships over.
+    cluster.signal(leader, "TERM");
+    let leads = "SELECT count(*) FROM dbos.partitions WHERE partition_id = 0 AND leader <> ";
+    eventually(&other, &format!("{leads}{leader}"), |count| count == "1").await;
+    // This waits for the end of the grace period.
+    let free = "SELECT pg_try_advisory_lock(3) AND pg_advisory_unlock(3)";
+    assert_eq!(query(&other, free).await, "t");
+    let tries = "SELECT concat(pg_try_advisory_lock(1), pg_try_advisory_lock(2), \
+                 pg_try_advisory_xact_lock_shared(2))";
+    assert_eq!(query(&other, tries).await, "fft");
+    query(&holder, "INSERT INTO t VALUES (1)").await;
+    cluster.kill(leader);
+    cluster.spawn(leader);
+    cluster.ready(&cluster.connect(leader).await).await;
+
+    // The holder's next statement waits in the socket while its lock passes to another session.
+    cluster.signal(holder_node, "STOP");
+    let late = holder.simple_query("INSERT INTO t VALUES (2)");
+    let take_over = async {
+        query(&other, "SET lock_timeout = '1s'").await;
+        eventually(&other, "SELECT pg_advisory_lock(1)", str::is_empty).await;
+        cluster.signal(holder_node, "CONT");
+    };
+    let (late, ()) = tokio::join!(late, take_over);
+    assert!(late.is_err());
+    eventually(&other, "SELECT sum(k) FROM t", |sum| sum == "1").await;
 }

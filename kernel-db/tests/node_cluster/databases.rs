@@ -45,7 +45,8 @@ async fn a_database_is_the_same_on_every_node_from_creation_to_drop() {
     let cluster = Cluster::steady(3, 2, 3, Durability::Memory);
     let admin = cluster.connect(1).await;
     cluster.ready(&admin).await;
-    let early = connect(&cluster, 2, "shop").await.unwrap();
+    assert_eq!(sqlstate(connect(&cluster, 2, "shop").await), "3D000");
+    let early = connect(&cluster, 2, "postgres").await.unwrap();
     assert_eq!(value(&early, "SELECT current_database()").await, "dbos");
     for sql in [
         "CREATE TABLE t (k int PRIMARY KEY, v text)",
@@ -125,13 +126,9 @@ async fn a_new_database_of_the_same_name_is_empty(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn temporary_tables_end_with_their_connection_or_their_node() {
-    let cluster = Cluster::prepare_steady(1, 2, 1, Durability::Fsync);
-    let mut cluster = cluster
-        .configured(|c| c.database_fallback = false)
-        .started();
+    let mut cluster = Cluster::steady(1, 2, 1, Durability::Fsync);
     let (first, second) = (cluster.connect(1).await, cluster.connect(1).await);
     cluster.ready(&first).await;
-    assert_eq!(sqlstate(connect(&cluster, 1, "typo").await), "3D000");
     for (n, client) in [&first, &second].into_iter().enumerate() {
         let sql =
             format!("CREATE TEMP TABLE mine (k serial, n int); INSERT INTO mine (n) VALUES ({n})");

@@ -130,7 +130,7 @@ async fn a_node_that_blocks_the_upgrade_is_a_problem() {
     let fix = &format!(
         "SELECT fix FROM dbos.problems WHERE cause LIKE '%protocol version {PROTOCOL} waits%'"
     );
-    eventually(&client, fix, |fix| fix.contains("`dbos cluster remove 3`")).await;
+    eventually(&client, fix, |fix| fix.contains("`dbos cluster rm 3`")).await;
     cluster.spawn(3);
     cluster.ready(&client).await;
     eventually(&client, MISSING, str::is_empty).await;

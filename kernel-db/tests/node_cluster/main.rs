@@ -23,6 +23,7 @@ mod healing;
 mod large_reads;
 mod large_values;
 mod large_writes;
+mod later_rights;
 mod life;
 mod locks;
 mod long_statements;

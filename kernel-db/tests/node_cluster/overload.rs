@@ -141,7 +141,24 @@ async fn withstand(loads: &[(Load, usize)], queue_max: u32, recovery: Duration) 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_long_backlog_is_refused_and_ends() {
-    withstand(&[(calls_on_one_row, 40)], 500, testkit::PATIENCE).await;
+    withstand(&[(calls_on_one_row, 40)], 100, testkit::PATIENCE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn deep_pipelines_are_held_back_and_not_refused() {
+    let cluster = Cluster::prepare_steady(1, 2, 1, Durability::Memory)
+        .configured(|config| config.queue_max = 1_000)
+        .started();
+    let admin = cluster.connect(1).await;
+    cluster.ready(&admin).await;
+    query(&admin, "CREATE TABLE t (k int PRIMARY KEY, v int)").await;
+    query(&admin, "INSERT INTO t VALUES (0, 0)").await;
+    let port = cluster.address(1).port();
+    let start = |client| tokio::task::spawn_blocking(move || calls_on_one_row(port, client));
+    for replies in futures::future::join_all((0..40).map(start)).await {
+        assert_eq!(count_tags(&replies.unwrap(), "UPDATE 1"), 1000);
+    }
+    assert_eq!(query(&admin, "SELECT v FROM t").await, "40000");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

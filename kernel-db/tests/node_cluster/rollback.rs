@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use kernel_db::node::admin::{Administration, RollbackProgress, RollbackStage};
+use kernel_db::node::admin::{Administration, RollBack, RollbackProgress, RollbackStage};
 use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::Client;
 
@@ -12,7 +12,11 @@ use crate::cluster::{Cluster, PATIENCE, eventually, query, stamp, state};
 
 pub async fn begin(cluster: &Cluster, node: u64, to: &str) -> kernel_db::Result<()> {
     let config = config(cluster, node);
-    administration(cluster, &config).roll_back(to).await
+    let request = RollBack {
+        time: to.to_owned(),
+        ..RollBack::default()
+    };
+    administration(cluster, &config).roll_back(request).await
 }
 
 fn config(cluster: &Cluster, node: u64) -> NodeConfig {
@@ -66,9 +70,13 @@ pub async fn roll_back_tables(
     tables: &[&str],
 ) -> RollbackProgress {
     let config = config(cluster, node);
-    let tables: Vec<String> = tables.iter().map(ToString::to_string).collect();
+    let request = RollBack {
+        time: to.to_owned(),
+        tables: tables.iter().map(ToString::to_string).collect(),
+        restores_access: false,
+    };
     let asked = administration(cluster, &config);
-    asked.roll_back_tables(to, &tables).await.unwrap();
+    asked.roll_back(request).await.unwrap();
     until(cluster, node, has_ended).await
 }
 

@@ -3,7 +3,7 @@
 use kernel_db::node::Durability;
 use tokio_postgres::{Client, Error};
 
-use crate::cluster::{Cluster, query};
+use crate::cluster::{Cluster, query, state};
 
 pub async fn try_connect_as(cluster: &Cluster, node: u64, user: &str) -> Result<Client, Error> {
     let port = cluster.address(node).port();
@@ -86,4 +86,48 @@ async fn row_description_names_the_table_and_column() {
     // TRUNCATE gives the table another oid. That is no change of the result type.
     query(&client, "TRUNCATE t").await;
     assert!(client.query(&statement, &[]).await.unwrap().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_unknown_role_is_refused_once_a_user_has_created_one() {
+    let mut cluster = Cluster::steady(1, 1, 1, Durability::Fsync);
+    let admin = cluster.connect(1).await;
+    cluster.ready(&admin).await;
+    query(&admin, "CREATE TABLE t (k int); CREATE ROLE dbos_group").await;
+    query(&admin, "REVOKE SELECT ON t FROM ann").await;
+    connect_as(&cluster, 1, "Ann").await;
+
+    let refusal = async |cluster: &Cluster, user| {
+        let error = try_connect_as(cluster, 1, user).await.unwrap_err();
+        error.code().unwrap().code().to_owned()
+    };
+    query(&admin, "CREATE USER ann").await;
+    assert_eq!(refusal(&cluster, "Ann").await, "28000");
+    for misspelt in [
+        "REVOKE SELECT ON t FROM anne",
+        "GRANT SELECT ON t TO anne",
+        "ALTER TABLE t OWNER TO anne",
+        "REVOKE dbos_group FROM anne",
+        "CREATE POLICY p ON t TO anne USING (true)",
+    ] {
+        assert_eq!(state(&admin, misspelt).await, "42704", "{misspelt}");
+    }
+    query(&admin, "DROP USER ann").await;
+    cluster.kill(1);
+    cluster.spawn(1);
+    cluster.ready(&cluster.connect(1).await).await;
+    assert_eq!(refusal(&cluster, "ann").await, "28000");
+
+    // psql takes the Unix user's name as the role and as the database.
+    let id = std::process::Command::new("id")
+        .arg("-un")
+        .output()
+        .unwrap();
+    let unix_name = String::from_utf8(id.stdout).unwrap();
+    let port = cluster.address(1).port();
+    for name in [unix_name.trim(), "postgres"] {
+        let url = format!("host=127.0.0.1 port={port} user={name} dbname={name}");
+        let client = testkit::sql::try_connect(&url).await.unwrap();
+        assert_eq!(query(&client, "SELECT current_database()").await, "dbos");
+    }
 }

@@ -232,7 +232,7 @@ pub fn fifo() -> Kind {
 
 /// The TCP address of a local server. Other languages do not read a socket's folder as a URL's host.
 pub fn tcp_url(url: &str) -> Option<String> {
-    let (user, _) = url.split_once('@')?;
-    let (_, port_and_database) = url.rsplit_once(':')?;
-    Some(format!("{user}@127.0.0.1:{port_and_database}"))
+    let mut parameters = dbos_client::Parameters::parse(url).ok()?;
+    parameters.set("host", "127.0.0.1");
+    Some(parameters.to_string())
 }

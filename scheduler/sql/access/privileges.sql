@@ -20,7 +20,7 @@ $$;
 SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_output', 'expire',
                                  'purge', 'purge_output', 'tick', 'ahead', 'renew',
                                  'advance_reserved_ids', 'duties', 'report_duty', 'keep_versions',
-                                 'rest', 'beat']);
+                                 'rest', 'beat', 'note_error', 'gets_login']);
 
 -- Each of these begins with sched.authorize, or with one of the hooks beside it.
 SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
@@ -40,7 +40,7 @@ DECLARE
         'pause_schedule', 'remove_schedule', 'cron_next', 'policies', 'tick', 'service_versions',
         'service_replicas', 'stale', 'rerun', 'commit_attempt', 'record_inputs', 'hold', 'release',
         'modify', 'cancel_tasks', 'requeue', 'signal', 'autoscale_service', 'search_jobs',
-        'search_output'];
+        'search_output', 'gets_login'];
     -- What the procedures above, and the policies, call with the user's privileges.
     helpers text[] := ARRAY[
         'prove_caller', 'gate_submit', 'gate_cancel', 'gate_retry', 'gate_share', 'gate_service',
@@ -51,7 +51,7 @@ DECLARE
         'store_file_inputs', 'stored_inputs', 'rerun_tasks', 'fingerprint', 'file_inputs',
         'control', 'allocation', 'search_bytes', 'search_stream', 'fold_case', 'output_terms',
         'why_over_quota', 'quota_key', 'present_name', 'require_readable', 'heard_at', 'lease_end',
-        'entry_fingerprint', 'has_reads'];
+        'entry_fingerprint', 'has_reads', 'owns'];
     is_first bool := NOT EXISTS (SELECT FROM pg_proc WHERE oid = 'sched.sync'::regproc
                                  AND strpos(proacl::text, 'dbos_worker=') > 0);
     opened text;
@@ -72,5 +72,5 @@ GRANT EXECUTE ON FUNCTION
     sched.expire, sched.purge, sched.purge_output, sched.task_owner, sched.add_output_reader,
     sched.open_login, sched.drop_expired_logins, sched.align_logins, sched.renew,
     sched.advance_reserved_ids, sched.task_terms, sched.duties, sched.report_duty,
-    sched.keep_versions, sched.open_duty_login, sched.rest, sched.beat
+    sched.keep_versions, sched.open_duty_login, sched.rest, sched.beat, sched.note_error
 TO dbos_worker;

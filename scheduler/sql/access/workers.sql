@@ -89,8 +89,7 @@ REVOKE EXECUTE ON FUNCTION sched.add_output_reader FROM PUBLIC;
 -- Creates or renews the login of one owner's tasks on one worker, and returns its name. The login
 -- acts as the owner, and expires after 15 minutes. in_verifier is its password's SCRAM verifier.
 --
--- NULL: the owner can become a superuser or manage roles. The worker knows the password, so such a
--- login would make every worker an administrator.
+-- NULL: sched.gets_login is false for the owner.
 CREATE OR REPLACE FUNCTION sched.open_login(
     in_pool int4, in_worker_id int4, in_job_id int8, in_verifier text)
 RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -147,9 +146,10 @@ END
 $$;
 REVOKE EXECUTE ON FUNCTION sched.open_duty_login FROM PUBLIC;
 
+-- The login stands in for its owner, so it reads the past with the rights that the owner had.
 CREATE OR REPLACE FUNCTION sched.issue_login(
     in_pool int4, in_worker_id int4, in_role text, in_verifier text)
-RETURNS text LANGUAGE plpgsql AS $$
+RETURNS text LANGUAGE plpgsql SET dbos_rights.undated = on AS $$
 DECLARE
     holder text := in_role;
     login  text;
@@ -157,11 +157,7 @@ BEGIN
     PERFORM sched.require_login(holder);
     UPDATE sched.unix_user u SET had_login = true WHERE u.role_name = holder AND NOT u.had_login
         AND EXISTS (SELECT 1 FROM pg_roles r WHERE r.rolname::text = holder AND r.rolcanlogin);
-    PERFORM 1 FROM pg_roles r
-    WHERE (r.rolsuper OR r.rolcreaterole OR r.rolname = current_user OR r.rolname::text IN (
-               'pg_execute_server_program', 'pg_read_server_files', 'pg_write_server_files'))
-      AND pg_has_role(holder::name, r.oid, 'MEMBER');
-    IF FOUND THEN
+    IF NOT sched.gets_login(holder) THEN
         RETURN NULL;
     END IF;
     -- The first half of the digits identifies the owner in provenance events, which outlive roles.

@@ -34,8 +34,11 @@ BEGIN
     IF NOT FOUND THEN
         RAISE EXCEPTION 'the attempt was stopped' USING ERRCODE = '55000';
     END IF;
-    INSERT INTO sched.success (pool, job_id, task_index, attempt, branch)
-    VALUES (in_pool, in_job_id, in_task_index, in_attempt, in_branch) ON CONFLICT DO NOTHING;
+    INSERT INTO sched.success (pool, job_id, task_index, attempt, branch, review)
+    VALUES (in_pool, in_job_id, in_task_index, in_attempt, in_branch,
+            (SELECT 'open' FROM sched.step s
+             WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0 AND s.review))
+    ON CONFLICT DO NOTHING;
 END
 $$;
 
@@ -49,11 +52,12 @@ BEGIN
     IF FOUND THEN
         RETURN;
     END IF;
-    -- The merge compares the attempt's reads if the job asks for that, or if it has taken a lock.
+    -- The merge compares the attempt's reads if the step is serializable, or if it has taken a lock.
     PERFORM dbos_guard_branch(in_branch, EXISTS (
         SELECT 1 FROM sched.running r
         JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = r.step
-        WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.task_index = in_task_index AND s.serializable));
+        WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.task_index = in_task_index
+          AND coalesce(s.serializable, s.review IS NULL)));
     IF NOT in_review THEN
         PERFORM dbos_merge_branch(in_branch);
     END IF;
@@ -62,18 +66,36 @@ BEGIN
 END
 $$;
 
--- When a task runs again after a conflict. NULL after 20 conflicts. The pause grows, and is random,
--- so that tasks which change the same row take turns.
+-- When a task runs again after a conflict. NULL after 20 conflicts that count. The pause grows, and
+-- is random, so that tasks which change the same row take turns.
+--
+-- While a job's tasks run side by side they may conflict with each other, so no conflict counts. The
+-- job gets a throttle of 1 when one task has had 5 conflicts, or all together 4 and one more for every
+-- 4 successes. The attempts that start from then on run alone, and their conflicts count.
 CREATE OR REPLACE FUNCTION sched.after_conflict(
     in_pool int4, in_now timestamptz, in_job_id int8, in_task_index int8, in_run_s float8)
 RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE
-    conflicts int4;
+    j     record;
+    total int4;
 BEGIN
+    UPDATE sched.job x SET conflicts = coalesce(x.conflicts, 0) + 1
+    WHERE x.pool = in_pool AND x.job_id = in_job_id
+    RETURNING x.conflicts >= 4 + x.succeeded / 4 AS is_contended, x.serial_since,
+              (x.tasks = 1 OR x.throttle = 1) IS TRUE AS is_serial INTO j;
+    SELECT count(*) INTO total FROM sched.attempt a WHERE a.pool = in_pool
+        AND a.job_id = in_job_id AND a.task_index = in_task_index AND a.cause = 'conflict'
+        AND (j.is_serial AND a.started_at < j.serial_since) IS NOT TRUE;
+    IF NOT j.is_serial AND (j.is_contended OR total >= 5) THEN
+        UPDATE sched.job x SET throttle = 1, serial_since = in_now
+        WHERE x.pool = in_pool AND x.job_id = in_job_id;
+        UPDATE sched.queue q SET is_throttled = true WHERE q.pool = in_pool AND q.job_id = in_job_id;
+        UPDATE sched.pool p SET reserved_job_id = NULL
+        WHERE p.pool = in_pool AND p.reserved_job_id = in_job_id;
+        total := 0;
+    END IF;
     -- The remainder gives a task new attempts after sched.retry.
-    SELECT nullif(count(*) % 20, 0) INTO conflicts FROM sched.attempt a WHERE a.pool = in_pool
-        AND a.job_id = in_job_id AND a.task_index = in_task_index AND a.cause = 'conflict';
-    RETURN CASE WHEN conflicts IS NOT NULL THEN
-        in_now + make_interval(secs => random() * least(in_run_s * ((1 << (conflicts - 1)) - 1), 60)) END;
+    RETURN CASE WHEN total = 0 THEN in_now WHEN total % 20 > 0 THEN
+        in_now + make_interval(secs => random() * least(in_run_s * ((1 << (total % 20 - 1)) - 1), 60)) END;
 END
 $$;

@@ -178,7 +178,8 @@ BEGIN
         failed = x.failed + (outcome = 'failed')::int4,
         cancelled = x.cancelled + (outcome = 'cancelled')::int4
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
-    IF j.throttle IS NOT NULL THEN
+    -- A conflict may have given the job a throttle.
+    IF j.throttle IS NOT NULL OR reason = 'conflict' THEN
         PERFORM sched.apply_throttle(in_pool, in_job_id);
     END IF;
     IF j.kind = 'array' AND outcome <> 'pending' THEN

@@ -168,9 +168,9 @@ BEGIN
         format('"%s" is not the name of a time zone, such as Europe/Berlin or UTC', in_time_zone));
     due := sched.cron_next(in_schedule, in_time_zone, at_time);
     PERFORM sched.check_job(in_pool, at_time, job, false);
-    INSERT INTO sched.cron (pool, name, schedule, time_zone, spec, next_at, overlap, missed)
+    INSERT INTO sched.cron (pool, name, schedule, time_zone, spec, next_at, overlap, missed, enabled_at)
     VALUES (in_pool, in_name, in_schedule, in_time_zone, job, due, in_spec ->> 'overlap',
-            in_spec ->> 'missed') ON CONFLICT DO NOTHING;
+            in_spec ->> 'missed', at_time) ON CONFLICT DO NOTHING;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'the schedule % exists', in_name USING ERRCODE = '42710';
     END IF;
@@ -188,7 +188,7 @@ DECLARE
     at_time timestamptz := clock_timestamp();
     due     timestamptz;
 BEGIN
-    UPDATE sched.cron c SET error = NULL, next_at = CASE WHEN NOT in_paused THEN
+    UPDATE sched.cron c SET error = NULL, enabled_at = at_time, next_at = CASE WHEN NOT in_paused THEN
         coalesce(c.next_at, sched.cron_next(c.schedule, c.time_zone, at_time)) END
     WHERE c.pool = in_pool AND c.name = in_name RETURNING c.next_at INTO due;
     IF NOT FOUND THEN
@@ -221,6 +221,7 @@ DECLARE
 BEGIN
     FOR i IN 1 .. 20 LOOP
         SELECT * INTO c FROM sched.cron x WHERE x.pool = in_pool AND x.next_at <= in_now
+            AND NOT sched.is_inherited(x.enabled_at)
             AND NOT EXISTS (SELECT 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = x.last_job_id
                 AND j.finished_at IS NULL
                 AND (x.overlap = 'queue' OR x.overlap = 'replace' AND j.cancelled_at IS NOT NULL))
@@ -252,8 +253,9 @@ BEGIN
             UPDATE sched.cron x SET error = SQLERRM,
                                     next_at = sched.cron_next(c.schedule, c.time_zone, in_now)
             WHERE x.pool = in_pool AND x.name = c.name;
-        WHEN data_exception THEN
-            -- A row that was edited by hand must not keep the workers from renewing their leases.
+        WHEN data_exception OR integrity_constraint_violation OR raise_exception THEN
+            -- A row that was edited by hand, or a job that a user's constraint refuses, must not hold
+            -- up the other schedules.
             UPDATE sched.cron x SET next_at = NULL, error = SQLERRM
             WHERE x.pool = in_pool AND x.name = c.name;
         END;

@@ -3,11 +3,12 @@
 -- The followers of a job that has ended are released or aborted in steps (backlog.sql). If the job
 -- is retried meanwhile, the remaining ones wait for its next end.
 
--- True if a job that has ended in this state meets a dependency of this kind.
+-- True if a job with this sched.outcome meets a dependency of this kind.
 CREATE OR REPLACE FUNCTION sched.meets(in_state text, in_kind text)
 RETURNS bool LANGUAGE sql IMMUTABLE AS $$
-    SELECT CASE in_kind WHEN 'end' THEN true WHEN 'failure' THEN in_state <> 'succeeded'
-                        ELSE in_state = 'succeeded' END
+    SELECT in_state NOT IN ('pending', 'running')
+        AND CASE in_kind WHEN 'end' THEN true WHEN 'failure' THEN in_state <> 'succeeded'
+                         ELSE in_state = 'succeeded' END
 $$;
 
 -- Stores the dependencies that are not met yet.
@@ -20,7 +21,7 @@ BEGIN
     INSERT INTO sched.dependency (pool, job_id, after_job_id, kind)
     SELECT in_pool, in_job_id, a, kinds ->> a::text FROM unnest(in_after) a WHERE NOT EXISTS (
         SELECT 1 FROM sched.job b WHERE b.pool = in_pool AND b.job_id = a
-        AND b.finished_at IS NOT NULL AND sched.meets(b.state, kinds ->> a::text))
+        AND b.finished_at IS NOT NULL AND sched.meets(sched.outcome(in_pool, a, b.state), kinds ->> a::text))
     ON CONFLICT DO NOTHING;
     IF kinds ? 'after_tasks' THEN
         PERFORM sched.add_task_dependencies(in_pool, in_job_id, kinds);
@@ -58,7 +59,8 @@ DECLARE
     waits bool := false;
 BEGIN
     FOR d IN SELECT x.after_job_id, x.kind, (
-                 SELECT b.state FROM sched.job b WHERE b.pool = in_pool AND b.job_id = x.after_job_id
+                 SELECT sched.outcome(in_pool, b.job_id, b.state) FROM sched.job b
+                 WHERE b.pool = in_pool AND b.job_id = x.after_job_id
              ) AS state
              FROM sched.dependency x WHERE x.pool = in_pool AND x.job_id = in_job_id
              ORDER BY x.after_job_id
@@ -193,9 +195,9 @@ DECLARE
     changed int4;
     used    int4 := 0;
 BEGIN
-    SELECT j.state INTO outcome FROM sched.job j
+    SELECT sched.outcome(in_pool, in_job_id, j.state) INTO outcome FROM sched.job j
     WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NOT NULL;
-    IF NOT FOUND THEN
+    IF NOT FOUND OR outcome = 'running' THEN
         RETURN 0;
     END IF;
     WHILE cause IS NOT NULL LOOP

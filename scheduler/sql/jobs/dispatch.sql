@@ -129,9 +129,10 @@ BEGIN
                                     sched.quota_slots(in_pool, q.user_name, q.cpus)) AS allowed,
            CASE WHEN x.cancelled_at IS NOT NULL OR x.failed >= x.max_failures
                 THEN sched.is_being_dropped(in_pool, in_job_id) END AS is_dropped,
-           CASE x.kind WHEN 'array' THEN x.slurm_origin END AS slurm_origin
+           CASE x.kind WHEN 'array' THEN x.slurm_origin END AS slurm_origin,
+           sched.is_inherited(x.submitted_at) AS is_inherited
     INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
-    IF j.allowed < q.members OR j.is_dropped THEN
+    IF j.allowed < q.members OR j.is_dropped OR j.is_inherited THEN
         RETURN;
     ELSIF j.members IS NOT NULL THEN
         has_gangs := true;

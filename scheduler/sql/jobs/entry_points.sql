@@ -231,6 +231,7 @@ BEGIN
     ALTER FUNCTION sched_join(int4, int4, int4, int4, text) SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched_check_in(int4, int4, int8[]) SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.join SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.note_error SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.renew SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.append_output SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.record_inputs SET dbos_provenance.essential = 'on';

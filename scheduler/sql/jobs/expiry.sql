@@ -13,6 +13,7 @@ BEGIN
       AND NOT EXISTS (SELECT 1 FROM sched.notice n WHERE n.pool = in_pool AND n.job_id = j.job_id)
       AND NOT EXISTS (SELECT 1 FROM sched.backlog b WHERE b.pool = in_pool AND b.job_id = j.job_id)
       AND NOT EXISTS (SELECT 1 FROM sched.task_backlog b WHERE b.pool = in_pool AND b.job_id = j.job_id)
+      AND NOT sched.awaits_review(in_pool, j.job_id)
       -- A gang holds the attempts of its array's task.
       AND (j.array_id IS NULL OR NOT EXISTS (
           SELECT 1 FROM sched.job a WHERE a.pool = in_pool AND a.job_id = j.array_id))

@@ -163,7 +163,9 @@ BEGIN
         END IF;
         UPDATE sched.worker w SET serial = w.serial + 1
         WHERE w.pool = in_pool AND w.worker_id = r.worker_id RETURNING w.serial INTO number;
-        UPDATE sched.running x SET stop = coalesce(in_cause, x.stop), serial = number, signals = r.signals
+        -- The serial 0 marks an attempt that has ended; see refusals.sql.
+        UPDATE sched.running x SET stop = coalesce(in_cause, x.stop), signals = r.signals,
+                                   serial = CASE WHEN x.serial > 0 THEN number ELSE 0 END
         WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = r.task_index;
     END LOOP;
 END
@@ -231,9 +233,9 @@ BEGIN
     -- A dependency whose retry has been requested is queued again before this job is.
     SELECT min(d.after_job_id) INTO blocker FROM sched.dependency d
     WHERE d.pool = in_pool AND d.job_id = in_job_id AND NOT EXISTS (
-        SELECT 1 FROM sched.job b
+        SELECT 1 FROM sched.job b CROSS JOIN LATERAL sched.outcome(in_pool, b.job_id, b.state) AS o (state)
         WHERE b.pool = in_pool AND b.job_id = d.after_job_id
-          AND (b.finished_at IS NULL OR sched.meets(b.state, d.kind)))
+          AND (o.state IN ('pending', 'running') OR sched.meets(o.state, d.kind)))
       AND NOT (sched.in_explicit_transaction() AND EXISTS (
         SELECT 1 FROM sched.request r
         WHERE r.pool = in_pool AND r.job_id = d.after_job_id AND r.action = 'retry'));
@@ -245,7 +247,10 @@ BEGIN
     END IF;
     IF blocker IS NOT NULL THEN
         RAISE EXCEPTION 'job % runs after job %, which did not succeed', in_job_id, blocker
-            USING ERRCODE = '55000', HINT = format('retry job %s first', blocker);
+            USING ERRCODE = '55000', HINT = format(CASE WHEN EXISTS (
+                SELECT 1 FROM sched.job b WHERE b.pool = in_pool AND b.job_id = blocker AND b.state = 'succeeded')
+                THEN 'its review was dropped; run `dbos job requeue %s` first'
+                ELSE 'retry job %s first' END, blocker);
     END IF;
     -- The pool is locked while these rows are rewritten.
     PERFORM sched.require(j.failed <= 5000 AND j.succeeded <= 200000,

@@ -22,11 +22,15 @@ BEGIN
                    WHERE q.pool = in_pool AND q.hold = 'unfit' AND q.fit_round < p.fit_round)
         OR EXISTS (SELECT 1 FROM sched.request r WHERE r.pool = in_pool)
         OR EXISTS (SELECT 1 FROM sched.backlog b WHERE b.pool = in_pool)
+        OR EXISTS (SELECT 1 FROM sched.refusal f WHERE f.pool = in_pool)
         OR EXISTS (SELECT 1 FROM sched.notice n WHERE n.pool = in_pool)
         OR EXISTS (SELECT 1 FROM sched.service s WHERE s.pool = in_pool)
-        OR EXISTS (SELECT 1 FROM sched.cron c WHERE c.pool = in_pool AND c.next_at <= now())
+        OR EXISTS (SELECT 1 FROM sched.cron c WHERE c.pool = in_pool AND c.next_at <= now()
+                   AND NOT sched.is_inherited(c.enabled_at))
+        OR EXISTS (SELECT 1 FROM sched.queue q WHERE q.pool = in_pool AND q.hold = 'restore'
+                   AND NOT sched.is_inherited(NULL))
         OR EXISTS (SELECT 1 FROM sched.job j WHERE j.pool = in_pool AND j.finished_at IS NOT NULL
-                   AND j.finished_at < p.expired_before)
+                   AND j.finished_at < p.expired_before AND NOT sched.awaits_review(in_pool, j.job_id))
         OR EXISTS (SELECT 1 FROM sched.issued i WHERE i.pool = in_pool AND i.exchanges <> p.exchanges));
 END
 $$;

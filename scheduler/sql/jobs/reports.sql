@@ -29,7 +29,11 @@ BEGIN
           UNION ALL
           SELECT r.task_index, r.attempt, j.user_name, r.worker_id, r.started_at, NULL, NULL, NULL,
                  NULL, NULL, NULL, w.limits,
-                 CASE WHEN w.lease_until < clock_timestamp() THEN 'its worker is lost'
+                 CASE WHEN r.serial = 0 THEN 'the database refuses its end: ' || (
+                          SELECT f.error FROM sched.refusal f
+                          WHERE f.pool = in_pool AND f.worker_id = r.worker_id
+                            AND f.job_id = in_job_id AND f.task_index = r.task_index)
+                      WHEN w.lease_until < clock_timestamp() THEN 'its worker is lost'
                       ELSE 'being stopped: ' || r.stop END
           FROM sched.running r
           JOIN sched.job j ON j.pool = in_pool AND j.job_id = in_job_id

@@ -53,6 +53,9 @@ BEGIN
             PERFORM sched.admit_job(in_pool, in_now, r.job_id, r.after);
         ELSIF r.action = 'rerun' THEN
             PERFORM sched.requeue_tasks(in_pool, in_now, r.job_id, r.after);
+        ELSIF r.action = 'end review' THEN
+            PERFORM sched.end_review(in_pool, r.job_id, (r.arguments ->> 'task_index')::int8,
+                                     r.arguments ->> 'branch');
         ELSIF r.action = 'cancel' THEN
             PERFORM sched.cancel_job(in_pool, in_now, r.job_id);
         ELSIF r.arguments IS NOT NULL THEN

@@ -40,3 +40,20 @@ BEGIN
     WHERE w.pool = in_pool AND w.state IN ('ready', 'draining');
 END
 $$;
+
+-- The kernel calls this in a rollback, over the rows of the earlier time. A pool keeps its sandbox rule.
+CREATE OR REPLACE FUNCTION sched.pool_on_rollback(in_earlier jsonb, in_later jsonb)
+RETURNS TABLE (kind text, name text, change text) LANGUAGE plpgsql AS $$
+DECLARE
+    p record;
+BEGIN
+    FOR p IN SELECT l.pool, l.sandbox FROM jsonb_to_recordset(in_later) AS l (pool int4, sandbox jsonb)
+             LEFT JOIN jsonb_to_recordset(in_earlier) AS e (pool int4, sandbox jsonb) ON e.pool = l.pool
+             WHERE l.sandbox IS NOT NULL AND l.sandbox IS DISTINCT FROM e.sandbox
+    LOOP
+        INSERT INTO sched.pool (pool, sandbox) VALUES (p.pool, p.sandbox)
+        ON CONFLICT (pool) DO UPDATE SET sandbox = excluded.sandbox;
+        RETURN QUERY SELECT 'pool', p.pool::text, 'its sandbox rule stays';
+    END LOOP;
+END
+$$;

@@ -107,7 +107,8 @@ BEGIN
     LOOP
         SELECT v.spec || jsonb_build_object('name', in_name || '-' || missing) INTO job
         FROM sched.service_version v
-        WHERE v.pool = in_pool AND v.name = in_name AND v.version = s.version;
+        WHERE v.pool = in_pool AND v.name = in_name AND v.version = s.version
+          AND NOT sched.is_inherited(v.created_at);
         EXIT WHEN NOT FOUND;
         INSERT INTO sched.replica (pool, name, number, version, job_id, is_extra)
         VALUES (in_pool, in_name, missing, s.version, sched.add_replica(in_pool, in_now, job, s.version),
@@ -291,7 +292,7 @@ BEGIN
                 WHEN n.present > s.replicas THEN 'scaling'
                 WHEN n.healthy < s.replicas THEN 'degraded' ELSE 'healthy' END,
            s.replicas, n.healthy, n.updated, s.version, v.spec -> 'command'
-    FROM sched.service s
+    FROM sched.service_list s
     LEFT JOIN sched.service_version v ON v.pool = in_pool AND v.name = s.name
         AND v.version = s.version
     CROSS JOIN LATERAL (
@@ -311,7 +312,7 @@ DECLARE
     current int4;
     target  int4 := sched.rollback_target(in_pool, in_name);
 BEGIN
-    SELECT s.version INTO current FROM sched.service s WHERE s.pool = in_pool AND s.name = in_name;
+    SELECT s.version INTO current FROM sched.service_list s WHERE s.pool = in_pool AND s.name = in_name;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'there is no service %', in_name USING ERRCODE = 'P0002';
     END IF;

@@ -50,7 +50,8 @@ DECLARE
 BEGIN
     PERFORM sched.check_keys(in_spec, ARRAY['command', 'script', 'cwd', 'env', 'stdout', 'stderr',
         'cpus', 'memory', 'resources', 'constraints', 'time_limit_s', 'retries', 'requeue',
-        'health', 'umask', 'sandbox', 'atomic', 'review', 'serializable', 'branch'] || others);
+        'health', 'umask', 'sandbox', 'atomic', 'review', 'serializable', 'isolation',
+        'branch'] || others);
     IF in_spec ?| others THEN
         extra := sched.check_controls(in_spec, in_is_service);
     END IF;
@@ -60,13 +61,15 @@ BEGIN
            x.time_limit_s, x.health, x.umask, coalesce(x.memory, 0) AS memory,
            coalesce(x.cpus, CASE WHEN in_is_service THEN 0 ELSE 1 END) AS cpus,
            coalesce(x.retries, 0) AS retries, coalesce(x.requeue, true) AS requeue, x.branch,
-           nullif(x.atomic OR x.review OR x.serializable, false) AS atomic,
-           nullif(x.review, false) AS review, nullif(x.serializable, false) AS serializable
+           nullif(x.atomic OR x.review OR x.serializable OR x.isolation IS NOT NULL, false) AS atomic,
+           nullif(x.review, false) AS review, x.isolation,
+           CASE WHEN x.serializable THEN true WHEN x.isolation IS NOT NULL THEN x.isolation = 'serializable'
+                WHEN x.atomic AND x.review IS NOT TRUE THEN true END AS serializable
     INTO s FROM jsonb_to_record(in_spec) AS x (
         command text[], script text, cwd text, env jsonb, stdout text, stderr text, cpus int4,
         memory int8, resources jsonb, constraints text[], time_limit_s float8, retries int4,
         requeue bool, health jsonb, umask int4, atomic bool, review bool, serializable bool,
-        branch text);
+        isolation text, branch text);
     PERFORM sched.require(false, c.message) FROM (VALUES
         (array_ndims(s.command) = 1 AND s.command[1] <> ''
             AND NOT in_spec -> 'command' @> '[null]', 'the command is empty'),
@@ -78,6 +81,10 @@ BEGIN
             'the time limit must be from 1 ms to 30 years'),
         (s.env IS NULL OR jsonb_typeof(s.env) = 'object', 'env must be an object of strings'),
         (coalesce(s.umask, 0) BETWEEN 0 AND 511, 'umask must be from 0 to 511'),
+        (s.isolation IS NULL OR s.isolation IN ('serializable', 'snapshot'),
+            'the isolation is serializable or snapshot'),
+        ((s.isolation = 'snapshot' AND s.serializable) IS NOT TRUE,
+            'a serializable task cannot have the isolation snapshot'),
         (s.health IS NULL OR in_is_service, 'only a service has a health check')
     ) AS c (holds, message) WHERE c.holds IS NOT TRUE;
     IF s.atomic OR s.branch IS NOT NULL THEN
@@ -222,7 +229,7 @@ BEGIN
         (j.gang BETWEEN 1 AND 256, 'a gang has from 1 to 256 members'),
         (j.throttle IS NULL OR j.throttle >= 1 AND (j.gang IS NULL OR has_gangs),
             'the throttle must be at least 1, and a gang has none'),
-        (j.gang IS NULL OR NOT (j.atomic OR j.review OR j.serializable),
+        (j.gang IS NULL OR NOT (j.atomic OR j.review OR j.serializable OR step_spec ? 'isolation'),
             'a gang cannot be atomic; run it in a named branch'),
         (j.max_failures IS NULL OR j.max_failures >= 1 AND j."array" IS NOT NULL,
             'only an array has a limit on failures, which is at least 1'),

@@ -48,7 +48,7 @@ BEGIN
 END
 $$;
 
--- NULL if the job is no array, or lacks the task.
+-- The task's sched.outcome. NULL if the job is no array, or lacks the task.
 CREATE OR REPLACE FUNCTION sched.state_of_task(in_pool int4, in_job_id int8, in_task_index int8)
 RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
@@ -62,7 +62,7 @@ BEGIN
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index >= in_task_index
     ORDER BY x.task_index LIMIT 1;
     RETURN CASE WHEN t.first_index <= in_task_index AND (in_task_index - t.first_index) % t.stride = 0
-                THEN t.state END;
+                THEN sched.outcome(in_pool, in_job_id, t.state, in_task_index, in_task_index) END;
 END
 $$;
 

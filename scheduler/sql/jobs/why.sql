@@ -90,7 +90,11 @@ BEGIN
     RETURN QUERY
     SELECT NULL::int8, j.tasks, 'dependency', NULL::int8,
            format('runs after %sjob %s, which is %s', 'the ' || d.kind || ' of ', d.after_job_id,
-                  coalesce(b.state, 'expired'))
+                  coalesce(b.state, 'expired')) || coalesce((
+               SELECT CASE s.review WHEN 'open' THEN format('; it waits for `dbos branch merge %s`', s.branch)
+                                    ELSE format('; its branch %s was dropped', s.branch) END
+               FROM sched.success s WHERE s.pool = in_pool AND s.job_id = d.after_job_id
+                   AND s.review IS NOT NULL ORDER BY s.review DESC, s.task_index LIMIT 1), '')
     FROM sched.dependency d
     LEFT JOIN sched.job b ON b.pool = in_pool AND b.job_id = d.after_job_id
     WHERE d.pool = in_pool AND d.job_id = in_job_id ORDER BY d.after_job_id;
@@ -116,12 +120,16 @@ BEGIN
         IF j.held THEN
             reason := 'held';
             explanation := format('it is held until `dbos job release %s`', in_job_id);
+        ELSIF q.hold = 'restore' THEN
+            reason := 'held';
+            explanation := 'it comes from a backup, and is held until `dbos backup release`';
         ELSIF q.queued_at > clock_timestamp() THEN
             reason := 'time';
             explanation := 'starts at ' || date_trunc('second', q.queued_at);
         ELSIF explanation IS NULL AND j.running >= j.throttle THEN
             reason := 'throttle';
-            explanation := format('the job already runs its limit of %s tasks', j.throttle);
+            explanation := format('the job already runs its limit of %s tasks', j.throttle)
+                || CASE WHEN j.serial_since IS NULL THEN '' ELSE ', because they have had conflicts' END;
         ELSIF explanation IS NULL AND sched.quota_slots(in_pool, q.user_name, q.cpus) < q.members THEN
             reason := 'quota';
             explanation := sched.why_over_quota(in_pool, q.user_name, q.cpus, q.members);

@@ -3,7 +3,7 @@
 -- Each sync renews the worker's lease. A worker kills its tasks before the lease can run out, and
 -- the pool requeues them only after it has (S2). A worker that was lost joins under a new id. A sync
 -- needs the pool's lock, so a worker whose sync is late calls sched.renew on another connection.
--- An idle worker may stop its syncs; see quiet.sql.
+-- An idle worker may stop its syncs; see quiet.sql. For errors in a sync, see refusals.sql.
 
 CREATE OR REPLACE FUNCTION sched.join(in_pool int4, in_spec jsonb)
 RETURNS int4 LANGUAGE plpgsql AS $$
@@ -45,7 +45,8 @@ BEGIN
 END
 $$;
 
--- Takes a worker out of the pool as 'stopped' or 'lost', and ends its attempts.
+-- Takes a worker out of the pool as 'stopped' or 'lost', and ends the attempts whose ends it has not
+-- reported.
 CREATE OR REPLACE FUNCTION sched.remove_worker(
     in_pool int4, in_now timestamptz, in_worker_id int4, in_state text)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -56,10 +57,11 @@ BEGIN
     UPDATE sched.worker w SET state = in_state, quiet_lease_s = NULL
     WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.state IN ('ready', 'draining');
     FOR r IN SELECT x.job_id, x.task_index, x.attempt FROM sched.running x
-             WHERE x.pool = in_pool AND x.worker_id = in_worker_id
+             WHERE x.pool = in_pool AND x.worker_id = in_worker_id AND x.serial > 0
     LOOP
-        PERFORM sched.end_attempt(in_pool, in_now, in_worker_id, r.job_id, r.task_index, r.attempt,
-                                  'worker_' || in_state);
+        PERFORM sched.apply_or_defer(in_pool, in_now, in_worker_id, jsonb_build_object(
+            'job_id', r.job_id, 'task_index', r.task_index, 'attempt', r.attempt,
+            'cause', 'worker_' || in_state));
     END LOOP;
 END
 $$;
@@ -141,6 +143,7 @@ BEGIN
             PERFORM sched.remove_worker(in_pool, in_now, dead, 'lost');
         END IF;
     END LOOP;
+    PERFORM sched.retry_refusals(in_pool, in_now);
     PERFORM sched.apply_requests(in_pool, in_now, NULL);
     DELETE FROM sched.worker w WHERE w.pool = in_pool AND w.state IN ('stopped', 'lost')
         AND w.last_seen < in_now - interval '1 day';
@@ -157,6 +160,7 @@ BEGIN
         PERFORM sched.reconcile(in_pool, in_now, service);
     END LOOP;
     PERFORM sched.lift_unfit(in_pool);
+    PERFORM sched.follow_restore(in_pool);
     PERFORM sched.hold_unfit(in_pool, in_now);
     PERFORM sched.preempt(in_pool, in_now);
 END
@@ -242,14 +246,18 @@ BEGIN
             USING ERRCODE = 'P0002', HINT = 'end its tasks, then call sched.join again';
     END IF;
     RETURN NEXT;
-    -- An idle worker may have been woken for a request. A busy one leaves that to sched.maintain.
-    IF in_events::text = '[]' THEN
-        PERFORM sched.apply_requests(in_pool, at_time, NULL);
-    ELSE
-        PERFORM sched.apply_events(in_pool, at_time, in_worker_id, in_events);
-    END IF;
-    PERFORM sched.maintain(in_pool, at_time);
-    PERFORM sched.dispatch(in_pool, at_time);
+    BEGIN
+        -- An idle worker may have been woken for a request. A busy one leaves that to sched.maintain.
+        IF in_events::text = '[]' THEN
+            PERFORM sched.apply_requests(in_pool, at_time, NULL);
+        ELSE
+            PERFORM sched.apply_events(in_pool, at_time, in_worker_id, in_events);
+        END IF;
+        PERFORM sched.maintain(in_pool, at_time);
+        PERFORM sched.dispatch(in_pool, at_time);
+    EXCEPTION WHEN feature_not_supported OR OTHERS THEN
+        PERFORM sched.sync_in_parts(in_pool, at_time, in_worker_id, in_events);
+    END;
     lease_s := NULL;
     FOR o IN SELECT * FROM sched.running r
              WHERE r.pool = in_pool AND r.worker_id = in_worker_id AND r.serial > in_seen

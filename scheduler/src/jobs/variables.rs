@@ -43,6 +43,8 @@ pub const SLURM_NAMES: [&str; 16] = [
 
 /// The file in which the steps of an allocation count themselves, and lock their processors.
 pub const STEPS_FILE: &str = "DBOS_TASK_STEPS";
+/// The types of resources that a job has asked for, such as `gpu=h100`, with commas between them.
+pub const RESOURCE_TYPES: &str = "SLURM_JOB_GRES_TYPES";
 /// The secret that lets a process start steps on the other members of its gang.
 pub const GANG_KEY: &str = "DBOS_GANG_KEY";
 /// The names of the workers behind the nodes of `SLURM_JOB_NODELIST`, in the same order.

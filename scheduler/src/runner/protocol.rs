@@ -73,6 +73,9 @@ pub struct Start {
     pub output_links: Vec<(PathBuf, PathBuf)>,
     /// At a stop, a process that handles SIGTERM gets time to end its own children.
     pub drains: bool,
+    /// The task may run the ranks of an MPI program, whose files must not outlast it.
+    #[serde(default)]
+    pub has_ranks: bool,
     pub umask: Option<u32>,
     #[serde(default)]
     pub limits: super::Limits,

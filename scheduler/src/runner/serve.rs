@@ -51,6 +51,9 @@ pub fn serve() -> io::Result<()> {
             ))?;
             let ended = run(&mut worker, &start, &mut environment, lease);
             set_name(super::RUNNER_NAME)?;
+            if start.has_ranks {
+                crate::steps::pmix::sweep();
+            }
             let ended = ended.unwrap_or_else(|error| Ended::not_started(&error));
             if worker.0.get_mut().write_all(&encode(&ended)?).is_err() {
                 break;

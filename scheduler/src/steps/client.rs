@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, WriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::time::{Instant, interval, sleep, timeout_at};
 
 use super::pmi::Pmi;
@@ -150,7 +150,7 @@ impl Step {
     /// each that has not succeeded.
     pub async fn run(mut self, failed: &dyn Fn(&str, usize, ExitStatus)) -> io::Result<u8> {
         let mut nodes = self.connect().await?;
-        let listener = TcpListener::bind((nodes.own_ip, 0)).await?;
+        let listener = dbos_client::listener::bind((nodes.own_ip, 0)).await?;
         let address = listener.local_addr()?;
         let secret = uuid::Uuid::new_v4().to_string();
         let pmi = Pmi::new(&secret, address, self.machines(), false);
@@ -162,6 +162,9 @@ impl Step {
             };
         }
         let signals = signals()?;
+        if self.has_pmi {
+            self.launch.scratch = pmi.pmix.scratch().map(Into::into);
+        }
         for (place, node) in self.places.iter_mut().zip(&mut nodes.requests) {
             for task in place.tasks.iter_mut().filter(|_| self.has_pmi) {
                 task.variables

@@ -15,6 +15,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinSet;
 
+use super::pmix::Scratch;
 use super::sys;
 use super::wire::{self, CHUNK_BYTES, Data, Input, Launch, Report, Request, Task};
 
@@ -61,9 +62,10 @@ pub async fn host(
 ) -> io::Result<Option<u8>> {
     let (from, mut to) = tokio::io::split(stream);
     let mut from = BufReader::new(from);
-    let Request::Start(launch, tasks, size) = wire::receive(&mut from).await? else {
+    let Request::Start(mut launch, tasks, size) = wire::receive(&mut from).await? else {
         return Ok(None);
     };
+    let scratch = hold_scratch(&mut launch);
     let ((reports, mut outgoing), (signals, _)) =
         (mpsc::channel::<Report>(16), broadcast::channel(64));
     let (mut work, mut readers, mut terminal) = (JoinSet::new(), Vec::new(), None);
@@ -114,8 +116,26 @@ pub async fn host(
             Ok(Request::Start(..)) | Err(_) => break 1,
         }
     };
+    // The client may exit as soon as the connection ends.
+    drop(scratch);
     work.shutdown().await;
     Ok(launch.owns_job.then_some(code))
+}
+
+/// Without the directory, the tasks run all the same.
+fn hold_scratch(launch: &mut Launch) -> Option<Scratch> {
+    let scratch = Scratch::hold(launch.scratch.as_deref()?, None).ok()?;
+    for (name, value) in scratch.variables() {
+        let is_inherited = match &launch.environment {
+            Some(environment) => environment.iter().any(|(given, _)| given == name),
+            None => std::env::var_os(name).is_some(),
+        };
+        if !is_inherited {
+            // A later variable of the same name wins.
+            launch.variables.insert(0, (name.into(), value));
+        }
+    }
+    Some(scratch)
 }
 
 fn resize(terminal: &File, [ws_row, ws_col]: [u16; 2]) {

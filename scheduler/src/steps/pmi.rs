@@ -93,7 +93,13 @@ impl Pmi {
             )
         });
         Self {
-            pmix: Pmix::new(format!("dbos-{token:x}"), machines, address, first_id),
+            pmix: Pmix::new(
+                format!("dbos-{token:x}"),
+                machines,
+                address,
+                first_id,
+                !are_apart,
+            ),
             first_id,
             size,
             values: Mutex::new(mapping.into_iter().collect()),

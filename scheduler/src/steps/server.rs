@@ -5,7 +5,7 @@ use std::io::{self, Error};
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -28,11 +28,11 @@ pub async fn serve() -> io::Result<u8> {
     let address = peers.split(',').nth(rank).unwrap_or_default();
     rustix::thread::set_name(crate::runner::STEP_SERVER)?;
     let mut terminated = signal(SignalKind::terminate())?;
-    let mut listener = TcpListener::bind(address).await;
+    let mut listener = dbos_client::listener::bind(address).await;
     if listener.is_err() && std::env::var_os("DBOS_SANDBOX").is_some() {
         // A sandbox without the worker's network forwards the port to its loopback interface.
         let port = address.rsplit(':').next().unwrap_or_default();
-        listener = TcpListener::bind(format!("127.0.0.1:{port}")).await;
+        listener = dbos_client::listener::bind(format!("127.0.0.1:{port}")).await;
     }
     let listener =
         listener.map_err(|error| Error::other(format!("cannot listen on {address}: {error}")))?;

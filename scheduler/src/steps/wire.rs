@@ -30,6 +30,8 @@ pub struct Launch {
     pub owns_job: bool,
     #[serde(default)]
     pub limits: crate::runner::Limits,
+    /// The directory for the files of MPI, which each node provides while the step runs.
+    pub scratch: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]

@@ -80,7 +80,7 @@ async fn a_new_role_inherits_nothing(engine: &Engine, admin: &Client) {
     ] {
         query(admin, &format!("SELECT sched.{call}")).await;
     }
-    assert_eq!(query(&ann, VISIBLE).await, "2 2 1 1");
+    assert_eq!(query(&ann, VISIBLE).await, "1 2 1 1");
     drop(ann);
 
     // The service and the schedule create jobs 4 and 5 after the name has passed to a new role.

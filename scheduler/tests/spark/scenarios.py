@@ -1,5 +1,6 @@
 """What the examples for Spark and Ray promise. Each scenario leaves the cluster idle."""
 
+import http.client
 import json
 import os
 import re
@@ -125,6 +126,18 @@ def check_spark_listens_only_at(addresses: set[str]) -> None:
     assert {host.removeprefix("::ffff:") for host in hosts} == addresses, endpoints
 
 
+def check_spark_needs_its_secret(service: str) -> None:
+    logs = subprocess.run(["dbos", "service", "logs", service], capture_output=True, text=True)
+    log = logs.stdout + logs.stderr
+    assert "authentication enabled" in log and "authentication disabled" not in log, log
+    pages = re.findall(r"started at http://(\S+)", log)
+    assert pages, log
+    for address in pages:
+        connection = http.client.HTTPConnection(address)
+        connection.request("GET", "/")
+        assert connection.getresponse().status == http.HTTPStatus.FORBIDDEN, address
+
+
 def spark_survives_a_killed_worker_and_its_use_shows_in_sql(bed: Testbed) -> None:
     attempts_query, samples_query = guide_blocks("sql")
     gate = new_gate(bed, "spark worker")
@@ -136,6 +149,7 @@ def spark_survives_a_killed_worker_and_its_use_shows_in_sql(bed: Testbed) -> Non
         hosts = {row["host"] for row in sql("SELECT host FROM sched.endpoint")}
         assert len(hosts) == 2
         check_spark_listens_only_at(hosts | {"127.0.0.1"})
+        check_spark_needs_its_secret(service)
 
         def sampled() -> set[str]:
             rows = sql(samples_query)

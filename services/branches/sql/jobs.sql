@@ -31,6 +31,35 @@ END
 $$;
 REVOKE EXECUTE ON FUNCTION dbos_branch.finish_job FROM PUBLIC;
 
+-- Tells the scheduler of the reviews whose branch has ended. A merge does that itself, but a drop
+-- and an expiry do not. It returns false, because one call reports them all.
+CREATE OR REPLACE FUNCTION dbos_branch.report_reviews() RETURNS bool
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
+DECLARE
+    unlisted text[];
+    branch   text;
+BEGIN
+    IF to_regproc('sched.report_review') IS NULL THEN
+        RETURN false;
+    END IF;
+    SELECT array_agg(s.branch) INTO unlisted FROM sched.success s
+    WHERE s.review IS NOT NULL AND s.review = 'open';
+    IF unlisted IS NULL THEN
+        RETURN false;
+    END IF;
+    unlisted := ARRAY(SELECT unnest(unlisted) EXCEPT SELECT b.name::text FROM dbos.branches b);
+    FOREACH branch IN ARRAY unlisted LOOP
+        BEGIN
+            -- The list may be older than the branch.
+            PERFORM 1 FROM dbos_branch_schema_changes(branch);
+        EXCEPTION WHEN undefined_object THEN
+            PERFORM sched.report_review(branch);
+        END;
+    END LOOP;
+    RETURN false;
+END
+$$;
+
 -- Drops the branch of one attempt that has ended without a merge, as when its worker died. True:
 -- call it again.
 CREATE OR REPLACE FUNCTION dbos_branch.drop_abandoned() RETURNS bool

@@ -20,8 +20,11 @@ BEGIN
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    -- As fs.collect does without a witness.
-    PERFORM fs.expire_mounts(in_home, in_user, interval '5 minutes');
+    -- Silence is no outage if the partition has had its leader meanwhile. Without a heartbeat of this
+    -- subject, the leader reports its own start.
+    IF dbos_last_heartbeat('fs.mount', in_home, 0) < now() - interval '15 seconds' THEN
+        PERFORM fs.expire_mounts(in_home, in_user, interval '10 seconds');
+    END IF;
     SELECT format('process %s, through the mount of %s', l.pid, m.description) INTO holder
     FROM fs.file_lock l
     JOIN fs.mount m ON m.home = in_home AND m.user_name = in_user AND m.mount_id = l.mount_id

@@ -1,5 +1,25 @@
 -- The conflicts before a merge, and the record of it afterwards.
 
+-- The path for which a row of a table stands, or NULL.
+CREATE OR REPLACE FUNCTION dbos_branch.path_of(in_table text, in_key jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE in_table WHEN 'fs.root' THEN '/' WHEN 'public.directory'
+           THEN rtrim(in_key ->> 'parent', '/') || '/' || (in_key ->> 'name') END
+$$;
+
+-- What the task of a review has read, and the trunk has changed since. Other branches have no rows.
+CREATE OR REPLACE FUNCTION dbos_branch.changed_inputs(in_branch text)
+RETURNS TABLE (database_name text, table_name text, key jsonb, user_name text, path text, reason text)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT r.database_name, r.table_name, r.key, CASE WHEN r.place IS NOT NULL THEN r.key ->> 'user_name' END,
+           r.place, r.reason
+    FROM (SELECT x.*, dbos_branch.path_of(x.table_name, x.key) AS place
+          FROM dbos_branch_stale_reads(in_branch) x) r;
+END
+$$;
+
 -- What both sides have changed, with the row of each. A file has its user and path. Constraints,
 -- locks and reads are checked only by dbos_check_merge.
 CREATE OR REPLACE FUNCTION dbos_branch.conflicts(in_branch text)
@@ -8,9 +28,7 @@ RETURNS TABLE (database_name text, table_name text, key jsonb, user_name text, p
 BEGIN
     RETURN QUERY
     WITH listed AS (
-        SELECT c.*, CASE c.table_name WHEN 'fs.root' THEN '/' WHEN 'public.directory'
-                    THEN rtrim(c.key ->> 'parent', '/') || '/' || (c.key ->> 'name') END AS place
-        FROM dbos_branch_conflicts(in_branch) c
+        SELECT c.*, dbos_branch.path_of(c.table_name, c.key) AS place FROM dbos_branch_conflicts(in_branch) c
     )
     SELECT c.database_name, c.table_name, c.key, CASE WHEN c.place IS NOT NULL THEN c.key ->> 'user_name' END,
            c.place, c.reason, c.base_row, c.branch_row, c.trunk_row
@@ -45,7 +63,7 @@ BEGIN
 END
 $$;
 
--- Lets an undo find the merge. It finds the one that commits an atomic job by that job.
+-- Lets an undo find the merge, and ends a review. An undo finds the commit of an atomic job by that job.
 CREATE OR REPLACE FUNCTION dbos_branch.record_merge(in_merge jsonb) RETURNS bool
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
 DECLARE
@@ -55,9 +73,12 @@ BEGIN
     IF starts_with(branch, 'job-' || replace(job, '/', '-') || '-') OR branch ~ '^message-[0-9a-f]{16}-' THEN
         RETURN false;
     END IF;
+    IF starts_with(branch, 'job-') AND to_regproc('sched.report_review') IS NOT NULL THEN
+        PERFORM sched.report_review(branch);
+    END IF;
     DELETE FROM dbos_branch.merge m WHERE m.home = 0 AND m.began_at < now() - interval '90 days';
-    INSERT INTO dbos_branch.merge (name, transaction_id, objects)
-    VALUES (branch, (in_merge ->> 'transaction_id')::int8,
+    INSERT INTO dbos_branch.merge (name, owner, transaction_id, objects)
+    VALUES (branch, to_regrole(quote_ident(in_merge ->> 'owner'))::oid, (in_merge ->> 'transaction_id')::int8,
             ARRAY(SELECT c.object FROM dbos_branch_schema_changes(branch) c LIMIT 100))
     ON CONFLICT DO NOTHING;
     RETURN true;

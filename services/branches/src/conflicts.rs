@@ -27,7 +27,8 @@ impl Conflict {
 
     /// From the kernel's JSON list.
     pub(crate) fn listed(text: &str) -> Vec<Self> {
-        let rows: Vec<Value> = serde_json::from_str(text).unwrap_or_default();
+        let rows = dbos_text::json::parse(text).and_then(serde_json::from_value);
+        let rows: Vec<Value> = rows.unwrap_or_default();
         let mut all: Vec<Self> = rows.into_iter().map(Self::new).collect();
         if all.iter().any(|one| one.text("path").starts_with('/')) {
             all.retain(|one| {

@@ -39,7 +39,11 @@ pub const SERVICE: Service = Service {
         "dbos_branch.locked_file",
         "dbos_branch.merge",
     ],
-    migrations: &[sql!("0001_tables.sql"), sql!("0002_locks_and_merges.sql")],
+    migrations: &[
+        sql!("0001_tables.sql"),
+        sql!("0002_locks_and_merges.sql"),
+        sql!("0003_merge_owners.sql"),
+    ],
     procedures: &[
         sql!("messages.sql"),
         sql!("jobs.sql"),
@@ -52,6 +56,9 @@ pub const SERVICE: Service = Service {
     replaceable: &[],
 };
 
+const REPORT_REVIEWS: &str = "SELECT dbos_branch.report_reviews()";
+
+/// The longest expiry. A branch without one lasts until it is merged or dropped.
 pub const LIFETIME_MAX: Duration = Duration::from_secs(90 * 86_400);
 
 /// For a session that merges. A merge takes as long as its changes need.
@@ -122,8 +129,12 @@ pub async fn check(
 pub async fn discard(client: &Client, name: &str) -> Result<(), tokio_postgres::Error> {
     client
         .execute("SELECT dbos_drop_branch($1)", &[&name])
-        .await
-        .map(drop)
+        .await?;
+    if name.starts_with("job-") {
+        // If this fails, the followers of a review learn of its end from the next sweep.
+        let _ = client.execute(REPORT_REVIEWS, &[]).await;
+    }
+    Ok(())
 }
 
 /// Fails unless the branch `$1` exists, and the role may use it.
@@ -151,7 +162,8 @@ pub fn failure(error: tokio_postgres::Error) -> Failure {
     }
 }
 
-/// Drops the branches of dead attempts, and frees the files that merges have deleted. Any worker runs it.
+/// Drops the branches of dead attempts, reports dropped reviews, and frees the files that merges have
+/// deleted. Any worker runs it.
 pub async fn sweep(client: &dbos_client::Client) -> dbos_client::Result<()> {
     let is_installed = "SELECT to_regclass('dbos_branch.effect') IS NOT NULL";
     if client.kind() != ServerKind::KernelDb
@@ -162,8 +174,9 @@ pub async fn sweep(client: &dbos_client::Client) -> dbos_client::Result<()> {
     for sql in [
         "SELECT dbos_branch.free_files()",
         "SELECT dbos_branch.drop_abandoned()",
+        REPORT_REVIEWS,
     ] {
-        // Both may run twice. With a request id, a call that finds nothing would be a log entry.
+        // Each may run twice. With a request id, a call that finds nothing would be a log entry.
         while first_field(&client.read_all(sql, &[]).await?)? {}
     }
     Ok(())

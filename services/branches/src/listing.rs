@@ -33,6 +33,6 @@ pub async fn rows(
     let found = client.query(&sql, params).await.map_err(failure)?;
     found
         .iter()
-        .map(|row| serde_json::from_str(row.get(0)).map_err(Failure::new))
+        .map(|row| dbos_text::json::parse(row.get(0)).map_err(Failure::new))
         .collect()
 }

@@ -12,7 +12,7 @@ use tokio_postgres::Client;
 
 use crate::{Conflict, LIFETIME_MAX, MERGE_SETTINGS};
 
-/// A command runs at most so often because of conflicts. `sched.next_state` has the same bound.
+/// A command runs at most so often because of conflicts. `sched.after_conflict` has the same bound.
 pub const CONFLICTS_MAX: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// For a lock on a file. The kernel waits as long for its own locks.
@@ -152,15 +152,15 @@ pub struct PrivateBranch {
 }
 
 impl PrivateBranch {
-    /// Its name is `prefix` and six random hexadecimal digits.
+    /// Its name is `prefix` and six random hexadecimal digits. Without `lifetime`, it does not expire.
     pub async fn create(
         mut trunk: Session,
         prefix: &str,
-        lifetime: Duration,
+        lifetime: Option<Duration>,
     ) -> Result<Self, Refusal> {
         let name = format!("{prefix}{:.6}", uuid::Uuid::new_v4().simple().to_string());
-        let options =
-            json!({"brief": true, "expires_s": lifetime.min(LIFETIME_MAX).as_secs()}).to_string();
+        let expires_s = lifetime.map(|time| time.min(LIFETIME_MAX).as_secs());
+        let options = json!({"brief": true, "expires_s": expires_s}).to_string();
         match trunk
             .run(
                 "SELECT dbos_create_branch($1, $2::text::jsonb)",

@@ -8,7 +8,7 @@ use tokio_postgres::{Client, Error};
 /// A larger file has no text diff.
 pub const BYTES_MAX: i64 = 1 << 20;
 /// After this time, the diff is still right but may not be the shortest.
-const SEARCH_TIME_MAX: Duration = Duration::from_millis(500);
+pub(crate) const SEARCH_TIME_MAX: Duration = Duration::from_millis(500);
 pub const CONTENT: &str = include_str!("../sql/content.sql");
 
 /// The file as `client` sees it. A missing file is empty. None if it is too large, or not text.

@@ -1,11 +1,12 @@
 //! What is derived from the command-line definition: usage errors, completions and man pages.
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
-use clap::error::ErrorKind;
+use clap::error::{ContextValue, ErrorKind};
 use cli_console::exit::{tell, written};
 use dbos_cluster::machines::TOKEN_PREFIX;
 use dbos_operation::{Failure, Result};
@@ -20,15 +21,17 @@ const SECOND_NAME: &str = "dbosctl";
 /// Prints an error in the arguments.
 pub fn usage_error(error: &clap::Error) -> ExitCode {
     let args: Vec<_> = std::env::args_os().collect();
-    let has_control = |arg: &std::ffi::OsString| arg.to_string_lossy().contains(char::is_control);
     let rendered = error.render().to_string();
     if rendered.contains(TOKEN_PREFIX) {
         // The message would copy the token into whatever records standard error.
         tell("error: a join token is not expected here");
         tell("hint: run `dbos cluster join ADDRESS`, and paste the token when it asks");
-    } else if args.iter().any(has_control) {
-        // The message may quote an argument, so it is escaped, at the cost of its colours.
+    } else if error.context().any(|(_, value)| has_line_break(value)) {
+        // The message's own lines cannot be told from those of the argument that it quotes.
         tell(rendered.trim_end());
+    } else if args.iter().any(needs_escapes) {
+        // The message may quote an argument, so it is escaped, at the cost of its colours.
+        rendered.trim_end().lines().for_each(tell);
     } else {
         let _ = error.print();
     }
@@ -44,6 +47,15 @@ pub fn usage_error(error: &clap::Error) -> ExitCode {
         );
     }
     ExitCode::from(2)
+}
+
+fn has_line_break(value: &ContextValue) -> bool {
+    matches!(value, ContextValue::String(text) if text.contains('\n'))
+}
+
+fn needs_escapes(argument: &OsString) -> bool {
+    let text = argument.to_string_lossy();
+    escape::line(&text) != text
 }
 
 pub fn completions(shell: clap_complete::Shell) -> Result<()> {

@@ -1,9 +1,8 @@
 //! The settings that tell provenance for which job, workflow or mount a connection acts.
 //!
-//! They travel in the startup parameter `options`, which libpq takes from `PGOPTIONS`. Its words are
-//! separated by white space, and a backslash escapes the next character.
+//! They travel in the startup parameter `options`, which libpq takes from `PGOPTIONS`.
 
-use std::process::Command;
+use crate::login::options::select;
 
 /// The environment variable from which libpq and [`Login`](crate::Login) take the settings.
 pub const VARIABLE: &str = "PGOPTIONS";
@@ -52,51 +51,9 @@ pub fn without_job(options: &str) -> Option<String> {
     Some(select(options, |name| name != JOB && name != BRANCH)).filter(|rest| !rest.is_empty())
 }
 
-/// Keeps a process that outlives this task from acting in the name of its job.
-pub fn leave_job(command: &mut Command) {
-    if let Ok(options) = std::env::var(VARIABLE) {
-        match without_job(&options) {
-            Some(others) => command.env(VARIABLE, others),
-            None => command.env_remove(VARIABLE),
-        };
-    }
-}
-
-/// The part of `options` that sets the job, the workflow, the mount or the branch.
+/// The part of `PGOPTIONS` that applies even if a connection string has its own `options`.
 pub(crate) fn of(options: &str) -> String {
     select(options, |name| SETTINGS.contains(&name))
-}
-
-/// The arguments whose setting's name passes `keep`.
-fn select(options: &str, keep: impl Fn(&str) -> bool) -> String {
-    let (mut words, mut kept) = (words(options).into_iter(), Vec::new());
-    while let Some(word) = words.next() {
-        let value = if word == "-c" { words.next() } else { None };
-        let joined = word.strip_prefix("--").or(word.strip_prefix("-c"));
-        let name = value.or(joined).and_then(|pair| pair.split_once('='));
-        if keep(&name.map_or(String::new(), |(name, _)| name.to_ascii_lowercase())) {
-            kept.push(word);
-            kept.extend(value);
-        }
-    }
-    kept.join(" ")
-}
-
-/// The words with their escapes. A final backslash is dropped, as a server drops it.
-fn words(options: &str) -> Vec<&str> {
-    let (mut words, mut start, mut end) = (Vec::new(), 0, options.len());
-    let mut characters = options.char_indices();
-    while let Some((offset, character)) = characters.next() {
-        if character == '\\' && characters.next().is_none() {
-            end = offset;
-        } else if character.is_ascii_whitespace() {
-            words.push(&options[start..offset]);
-            start = offset + 1;
-        }
-    }
-    words.push(&options[start..end]);
-    words.retain(|word| !word.is_empty());
-    words
 }
 
 #[cfg(test)]

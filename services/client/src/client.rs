@@ -443,6 +443,11 @@ impl Client {
         self.inner.shared.cluster.kind()
     }
 
+    /// How the client has logged in to its first server.
+    pub fn login(&self) -> &crate::Login {
+        self.inner.shared.cluster.login()
+    }
+
     /// The server's `version()`.
     pub fn version(&self) -> &str {
         self.inner.shared.cluster.version()

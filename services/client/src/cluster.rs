@@ -124,6 +124,10 @@ impl Cluster {
         })
     }
 
+    pub fn login(&self) -> &crate::Login {
+        &self.seeds[0].login
+    }
+
     pub fn kind(&self) -> ServerKind {
         self.kind
     }

@@ -14,7 +14,6 @@ use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use foldhash::HashMap;
 use futures::future::BoxFuture;
@@ -31,9 +30,6 @@ use crate::wire::{Begun, Lean, Library, Wire, WireError};
 
 /// Prepared statements kept by a connection; a program with more texts than this prepares them again.
 const STATEMENTS_MAX: usize = 1024;
-
-/// For the whole way from an address to a server that takes statements: one that is stopped accepts connections and says nothing.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub type Params<'a> = &'a [&'a (dyn ToSql + Sync)];
 
@@ -83,22 +79,18 @@ impl<W: Wire> Connection<W> {
 
     async fn open_for(endpoint: &Endpoint, session: Option<SessionStart>) -> Result<Self, Failure> {
         let mut login = endpoint.login.clone();
-        let session_options = session.map(|SessionStart { id, next }| {
-            format!(
+        if let Some(SessionStart { id, next }) = session {
+            login.add_options(&format!(
                 "-c dbos.session={id:032x} -c dbos.request={next} -c dbos.pipeline_order=partition"
-            )
-        });
-        let partition = endpoint
-            .partition
-            .map(|p| format!("-c dbos_client.partition={p}"));
-        let options: Vec<String> = session_options.into_iter().chain(partition).collect();
-        if !options.is_empty() {
-            login.config.options(options.join(" "));
+            ));
+        }
+        if let Some(partition) = endpoint.partition {
+            login.add_options(&format!("-c dbos_client.partition={partition}"));
         }
         let silent =
             |_| Failure::NotSent(Error::environment(format!("{endpoint} does not answer")));
         let transport = Transport::selected().map_err(Failure::Answered)?;
-        let opening = tokio::time::timeout(OPEN_TIMEOUT, transport.open(endpoint, &login));
+        let opening = tokio::time::timeout(login.time_limit(), transport.open(endpoint, &login));
         let (wire, _) = opening.await.map_err(silent)??;
         Ok(Self {
             wire,
@@ -166,7 +158,7 @@ impl<W: Wire> Connection<W> {
         }
     }
 
-    /// Forgets a statement that the server no longer knows.
+    /// Makes the next call prepare the statement again.
     pub fn forget(&self, sql: &str) {
         lock(&self.statements).remove(sql);
     }

@@ -222,7 +222,7 @@ impl<W: Wire> Lane<W> {
             }
             _ => connection.query(&prepared, params, sent).await,
         };
-        result.inspect_err(|failure| forget_if_unknown(&connection, sql, failure))
+        result.inspect_err(|failure| forget_if_stale(&connection, sql, failure))
     }
 
     async fn call(
@@ -377,10 +377,14 @@ impl<W: Wire> Lane<W> {
     }
 }
 
-/// Makes the next attempt prepare a statement that the server has lost.
-fn forget_if_unknown<W: Wire>(connection: &Connection<W>, sql: &str, failure: &Failure) {
+/// Makes the next attempt prepare a statement that the server has lost, or whose columns have changed.
+fn forget_if_stale<W: Wire>(connection: &Connection<W>, sql: &str, failure: &Failure) {
     if let Failure::Answered(error) = failure
-        && error.sqlstate() == Some(sqlstate::INVALID_SQL_STATEMENT_NAME)
+        && matches!(
+            (error.sqlstate(), error.class()),
+            (Some(sqlstate::INVALID_SQL_STATEMENT_NAME), _)
+                | (Some(sqlstate::FEATURE_NOT_SUPPORTED), Class::Retry)
+        )
     {
         connection.forget(sql);
     }

@@ -11,7 +11,7 @@
 //! * [`Client::read_cached`]: rows read by their whole primary keys stay in memory until somebody changes them;
 //!   [`Client::kept`] takes them from there at once.
 //! * [`Transport`]: a node on this machine is reached over its Unix socket, unless TCP is selected.
-//! * [`Login`]: TLS, passwords and certificates, with libpq's parameters and variables.
+//! * [`Login`]: the settings of a connection, from libpq's [`Parameters`] and variables.
 //! * [`Error`] says which class it is: wrong request, try again (retries exhausted), outcome unknown.
 //! * [`local_postgres::LocalPostgres`]: a private PostgreSQL for tests and benchmarks.
 //!
@@ -31,11 +31,11 @@ mod connection;
 mod error;
 #[doc(hidden)]
 pub mod full_cache;
-mod hosts;
 mod key;
 mod lane;
 #[doc(hidden)]
 pub mod launcher;
+pub mod listener;
 pub mod local_postgres;
 mod login;
 mod migrations;
@@ -64,7 +64,8 @@ pub use connection::{OwnedParams, Params};
 pub use error::{Class, Error, Result};
 pub use key::{PartitionKey, SLOTS};
 pub use login::{
-    CREDENTIAL_VARIABLES, Driver, Login, cancel, first_login, url_encode,
+    CREDENTIAL_VARIABLES, Driver, Login, Parameters, cancel, first_login,
+    remove_connection_variables, url_encode, whole_urls, with_parameters, with_setting,
     without_inherited_demands, without_password,
 };
 pub use migrations::{NO_MIGRATION, Service, SqlFile};

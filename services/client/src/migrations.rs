@@ -26,6 +26,9 @@ pub const NO_MIGRATION: SqlFile = ("", "");
 const CREATE_RECORD: &str = include_str!("../sql/migration.sql");
 /// The tests check the bodies. A node compiles each one when it is first called.
 const UNCHECKED_BODIES: &str = "SET LOCAL check_function_bodies = off;\n";
+/// A service keeps its users' rights in rows, which have their own past. Its new grants, policies and
+/// procedures must therefore not close the older snapshots.
+const UNDATED_RIGHTS: &str = "SET LOCAL dbos_rights.undated = on;\n";
 const DEFINITION: &str = "CREATE OR REPLACE FUNCTION ";
 /// The objects whose names are in `$1`: the name, the schema, and whether the search path finds it.
 const TABLES: &str = "SELECT relname::text, \
@@ -85,7 +88,7 @@ impl Service {
             let Some((file, sql)) = self.next_step(&found)? else {
                 return Ok(changed);
             };
-            let result = client.script(&sql).await;
+            let result = Self::load(client, &sql).await;
             runs_all &= result.is_ok();
             match result {
                 Ok(()) => (changed, conflicts, progress) = (true, 0, Instant::now()),
@@ -140,8 +143,13 @@ impl Service {
         }
         let files = self.migrations.iter().chain(self.procedures);
         let texts: Vec<&str> = files.map(|(_, sql)| *sql).collect();
-        client.script(&texts.join("\n")).await?;
+        Self::load(client, &texts.join("\n")).await?;
         Ok(true)
+    }
+
+    /// Runs definitions of a service in one transaction.
+    pub async fn load(client: &Client, sql: &str) -> Result<()> {
+        client.script(&format!("{UNDATED_RIGHTS}{sql}")).await
     }
 
     /// Fails with 42P01 unless all tables of the service exist. It needs no privilege on them.

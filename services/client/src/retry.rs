@@ -153,6 +153,16 @@ fn is_at_a_limit(error: &Error) -> bool {
         .is_some_and(|code| code == sqlstate::CONFIGURATION_LIMIT_EXCEEDED)
 }
 
+/// The class of a server's error, from its SQLSTATE and the routine that has raised it.
+pub fn classify_response(sqlstate: &str, routine: Option<&str>) -> Class {
+    // A schema change has altered a prepared statement's columns, and nothing has run. Only the
+    // routine tells that from other errors with this SQLSTATE, in any language.
+    if sqlstate == sqlstate::FEATURE_NOT_SUPPORTED && routine == Some("RevalidateCachedQuery") {
+        return Class::Retry;
+    }
+    classify(sqlstate)
+}
+
 /// The class of a server's SQLSTATE.
 pub fn classify(sqlstate: &str) -> Class {
     match sqlstate {

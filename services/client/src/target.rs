@@ -1,7 +1,7 @@
 //! Where to connect.
 //!
-//! A target is one or more `postgres://` URLs separated by commas: nodes of one cluster, or one PostgreSQL. User, database
-//! and application name come from the first URL; the others are further ways in.
+//! A target is one or more `postgres://` URLs separated by commas: nodes of one cluster, or one
+//! PostgreSQL. A URL may name several hosts as in libpq: `postgres://ann@one:5432,two:5432/work`.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -11,12 +11,14 @@ use std::time::Duration;
 use tokio_postgres::config::Host;
 
 use crate::error::{Error, Result};
-use crate::login::{Login, without_password};
+use crate::login::{Login, Parameters, scheme_of, whole_urls, without_password};
 
 /// Parsed connection strings. `Display` returns their text with any password; `Debug` omits it.
 #[derive(Clone)]
 pub struct Target {
     text: String,
+    /// The connection string of each seed.
+    urls: Vec<Parameters>,
     seeds: Vec<Login>,
 }
 
@@ -36,20 +38,16 @@ impl Target {
 
     /// As [`Target::parse`], with `variable` in place of the environment.
     pub fn parse_with(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
-        let mut seeds = Vec::new();
-        for url in &crate::hosts::one_url_per_host(text) {
-            let login =
-                Login::parse_with(url, &variable).map_err(|error| bad(text, &error.to_string()))?;
-            if login.config.get_hosts().len() != 1 {
-                return Err(bad(text, "each URL must name exactly one host"));
-            }
-            seeds.push(login);
+        let bad = |error: Error| bad(text, &error.to_string());
+        let mut urls = Vec::new();
+        for url in whole_urls(text) {
+            urls.extend(one_per_host(url, &variable).map_err(bad)?);
         }
-        if seeds.is_empty() {
-            return Err(bad(text, "no URL"));
-        }
+        let seeds = urls.iter().map(|url| Login::of(url, &variable));
+        let seeds = seeds.collect::<Result<_>>().map_err(bad)?;
         Ok(Self {
             text: text.to_owned(),
+            urls,
             seeds,
         })
     }
@@ -59,36 +57,43 @@ impl Target {
         &self.seeds
     }
 
-    /// The connection string of each server, in a branch. A server without branches refuses it.
+    /// The URL of each server. It names the address, the user and the database, so it leads to the
+    /// same place under other variables.
+    pub fn urls(&self) -> Vec<String> {
+        self.urls.iter().map(ToString::to_string).collect()
+    }
+
+    /// The URL of each server, in a branch. A server without branches refuses it.
     pub fn urls_in_branch(&self, branch: &str) -> Vec<String> {
-        let one = |(url, login): (String, &Login)| {
-            let database = login
-                .config
-                .get_dbname()
-                .or(login.config.get_user())
-                .unwrap_or("dbos");
-            let name = format!("{database}@{branch}");
-            if !url.contains("://") {
-                return format!(
-                    "{url} dbname='{}'",
-                    name.replace('\\', r"\\").replace('\'', r"\'")
-                );
-            }
-            let separator = if url.contains('?') { '&' } else { '?' };
-            format!("{url}{separator}dbname={}", crate::url_encode(name))
+        let in_branch = |url: &Parameters| {
+            let mut name = url.get("dbname").unwrap_or_default().to_owned();
+            name.push(format!("@{branch}"));
+            let mut url = url.clone();
+            url.set("dbname", name);
+            url.to_string()
         };
-        crate::hosts::one_url_per_host(&self.text)
-            .into_iter()
-            .zip(&self.seeds)
-            .map(one)
-            .collect()
+        self.urls.iter().map(in_branch).collect()
+    }
+
+    /// Applies [`Login::for_command`] to all connections.
+    #[must_use]
+    pub fn for_command(mut self) -> Self {
+        self.seeds = self.seeds.into_iter().map(Login::for_command).collect();
+        self
+    }
+
+    /// Applies [`Login::for_service`] to all connections.
+    #[must_use]
+    pub fn for_service(mut self) -> Self {
+        self.seeds = self.seeds.into_iter().map(Login::for_service).collect();
+        self
     }
 
     /// Sets `dbos.mount` on all connections, so that provenance events name the mount.
     pub fn for_mount(mut self, id: i64) -> Self {
-        self.seeds
-            .iter_mut()
-            .for_each(|seed| seed.act_for_mount(id));
+        for seed in &mut self.seeds {
+            seed.add_options(&format!("-c dbos.mount={id}"));
+        }
         self
     }
 
@@ -103,10 +108,9 @@ impl Target {
             if config.get_application_name().is_none() {
                 config.application_name(application_name);
             }
-            if config.get_user().is_none() {
-                config.user("dbos");
+            if config.get_connect_timeout().is_none() {
+                config.connect_timeout(connect_timeout);
             }
-            config.connect_timeout(connect_timeout);
             Endpoint {
                 node_id: None,
                 partition: None,
@@ -115,6 +119,34 @@ impl Target {
         };
         self.seeds.iter().map(with_defaults).collect()
     }
+}
+
+/// The hosts of a URL with several accept only a server that takes writes, unless the user has
+/// chosen `target_session_attrs`.
+fn one_per_host(url: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Vec<Parameters>> {
+    if url.is_empty() {
+        return Err(Error::environment("no URL"));
+    }
+    let mut all = Parameters::parse(url)?;
+    all.add_server_defaults(variable)?;
+    let addresses = all.addresses()?;
+    let has_chosen =
+        all.get("target_session_attrs").is_some() || variable("PGTARGETSESSIONATTRS").is_some();
+    let needs_writes = addresses.len() > 1 && scheme_of(url).is_some() && !has_chosen;
+    let mut urls = Vec::new();
+    for address in addresses {
+        let mut one = all.clone();
+        one.set("host", address.host);
+        one.set("port", address.port.to_string());
+        if all.get("hostaddr").is_some() {
+            one.set("hostaddr", address.hostaddr);
+        }
+        if needs_writes {
+            one.set("target_session_attrs", "read-write");
+        }
+        urls.push(one);
+    }
+    Ok(urls)
 }
 
 /// A Unix socket in a directory of this name is a worker's relay, and the only way to the cluster.
@@ -212,6 +244,21 @@ mod tests {
         assert_eq!(
             found.iter().map(ToString::to_string).collect::<Vec<_>>(),
             ["127.0.0.1:5001", "127.0.0.1:5002"]
+        );
+    }
+
+    #[test]
+    fn each_host_gets_the_login_and_the_parameters() {
+        let urls = |text| Target::parse_with(text, |_| None).unwrap().urls();
+        assert_eq!(
+            urls("postgres://ann:p,w@one:1,[::1]:2/work?options=-cx%3Da,b"),
+            ["one:1", "[::1]:2"].map(|host| format!(
+                "postgres://ann:p%2Cw@{host}/work?options=-cx%3Da%2Cb&target_session_attrs=read-write"
+            ))
+        );
+        assert_eq!(
+            urls("user=ann host=one,two port=1"),
+            ["one", "two"].map(|host| format!("postgresql://ann@{host}:1/ann"))
         );
     }
 

@@ -103,7 +103,7 @@ impl Transport {
         {
             return Ok(connected);
         }
-        let connected = login.connect_attributed().await;
+        let connected = login.dial().await;
         let direct: W = connected.map_err(|error| not_connected(endpoint, error))?;
         let offer = direct.offer().and_then(Offer::parse);
         let transport = match config.get_hosts() {
@@ -166,7 +166,7 @@ impl Offer {
         wanted: Transport,
         login: &Login,
     ) -> std::io::Result<(W, Transport)> {
-        let config = &login.attributed();
+        let config = &login.config;
         if wanted != Transport::SharedMemory {
             let wire = W::over(UnixSocket::new(self.dial("").await?)?, config).await;
             return Ok((wire.map_err(std::io::Error::other)?, Transport::Unix));

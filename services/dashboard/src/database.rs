@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use serde::Deserialize;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
+use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{CancelToken, Client};
 
@@ -280,18 +281,21 @@ fn no_response() -> Error {
 
 async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection> {
     let mut login = Login::parse(&url)?;
+    if purpose == Purpose::Panel {
+        login = login.for_service();
+    }
+    login.add_options(&format!(
+        "-c statement_timeout={}",
+        purpose.time_limit().as_millis()
+    ));
+    // A user who has asked for read-only transactions gets no others.
+    if purpose != Purpose::Write {
+        login.add_options("-c default_transaction_read_only=on");
+        // The check for a server that takes writes would see this setting.
+        login.config.target_session_attrs(TargetSessionAttrs::Any);
+    }
     let config = &mut login.config;
-    let options = format!(
-        "{} -c statement_timeout={} -c default_transaction_read_only={}",
-        config.get_options().unwrap_or(""),
-        purpose.time_limit().as_millis(),
-        if purpose == Purpose::Write {
-            "off"
-        } else {
-            "on"
-        },
-    );
-    config.options(options).application_name(APPLICATION_NAME);
+    config.application_name(APPLICATION_NAME);
     if let Some(database) = &scope.database {
         config.dbname(database);
     }
@@ -314,7 +318,7 @@ async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection
 }
 
 async fn enter(client: &Client, scope: &Scope) -> Result<()> {
-    // The kernel falls back to the database `dbos` for a name that it does not know.
+    // Some names, such as `postgres`, lead to the database `dbos` unless they exist.
     if let Some(name) = &scope.database {
         let row = client
             .query_one("SELECT concat_ws('@', current_database(), nullif(current_setting('dbos.branch', true), ''))", &[])

@@ -115,9 +115,13 @@ impl From<tokio_postgres::Error> for Error {
 
 impl From<dbos_client::Error> for Error {
     fn from(error: dbos_client::Error) -> Self {
-        let base = match error.is_refused_login() {
-            true => Self::refused(error.message()),
-            false => Self::unavailable(error.message()),
+        // An unknown database is as final as a refused login.
+        let is_unknown =
+            error.sqlstate() == Some(tokio_postgres::error::SqlState::INVALID_CATALOG_NAME.code());
+        let base = if is_unknown || error.is_refused_login() {
+            Self::refused(error.message())
+        } else {
+            Self::unavailable(error.message())
         };
         Self {
             code: error.sqlstate().map(Into::into),

@@ -43,12 +43,15 @@ dbos queue reject orders "$receipt" --dead --reason "$text"
 dbos topic subscribe news --group reader --limit 0
 dbos topic publish news --key "$text" "$text"
 dbos sql -c "CREATE TABLE \"${text//\"/\"\"}\" (\"${text//\"/\"\"}\" text PRIMARY KEY)"
+dbos sql -c 'CREATE TABLE observed (id int)'
 dbos branch create trial
 dbos branch create rehearsal
 dbos sql --branch rehearsal -c 'CREATE TABLE fresh (id int)'
 for side in '' --branch=rehearsal; do
     dbos sql $side -c "INSERT INTO \"${text//\"/\"\"}\" VALUES (\$q\$$text\$q\$)"
 done
+dbos sql --branch rehearsal -c 'TABLE observed'
+dbos sql -c "INSERT INTO observed VALUES (1); SELECT dbos_guard_branch('rehearsal', false)"
 dbos sql --branch trial -c "INSERT INTO \"${text//\"/\"\"}\" VALUES ('new')"
 echo "$text" | dbos fs put --branch trial --force - /docs/a.txt
 dbos queue send --branch trial orders "$text"

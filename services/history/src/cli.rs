@@ -55,7 +55,7 @@ impl Global {
             SqlError::new(SqlState::NO_DATA_FOUND, "there is no cluster to connect to")
                 .hint("run `dbos up` and then `dbos history`, or pass --target URL")
         })?;
-        Ok(Target::parse(urls)?)
+        Ok(Target::parse(urls)?.for_command())
     }
 
     /// Logs in as the user who runs the command.

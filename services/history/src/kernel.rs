@@ -58,7 +58,9 @@ impl Kernel {
         };
         let target = self.target.as_ref();
         let target = target.context("a session of the port has only one connection")?;
-        let connect = || dbos_client::Client::connect_with(target, options);
+        let connect = || async {
+            dbos_client::Client::connect_with(&target.clone().for_service(), options).await
+        };
         Ok(self.client.get_or_try_init(connect).await?)
     }
 }
@@ -78,9 +80,6 @@ pub async fn connect(target: &Target) -> Result<tokio_postgres::Client> {
 
 async fn log_in(mut login: Login) -> Result<tokio_postgres::Client, Error> {
     login.config.application_name(APPLICATION_NAME);
-    if login.config.get_user().is_none() {
-        login.config.user("dbos");
-    }
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, login.connect()).await;
     let silent = |_| Error::environment(format!("no response within {CONNECT_TIMEOUT:?}"));
     let (client, driver) = connected.map_err(silent)??;

@@ -1,17 +1,19 @@
 //! Plain SQL connections: one session on the first server that responds.
+//!
+//! A connection has the user's settings as [`Login::for_command`] leaves them, unless its function
+//! says otherwise.
 
 use std::future::poll_fn;
-use std::time::Duration;
 
-use dbos_client::{Error, Login, ServerKind, url_encode, without_password};
+use dbos_client::{Error, Login, Parameters, ServerKind, with_parameters, without_password};
 use futures::future::BoxFuture;
 use tokio_postgres::error::DbError;
 use tokio_postgres::{AsyncMessage, Client, SimpleQueryMessage};
 
 use crate::{Failure, Progress, Result, code_of, notify};
 
-/// How long to wait for a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Chooses a connection's settings for a URL.
+type Parse = fn(&str) -> Result<Login, Error>;
 
 /// The database of an operation.
 pub trait Servers: Sync {
@@ -37,11 +39,34 @@ pub async fn connect_to(target: &dyn Servers) -> Result<Client> {
 
 /// As [`connect_to`], with `database` in place of the one in the URLs.
 pub async fn connect_to_database(target: &dyn Servers, database: Option<&str>) -> Result<Client> {
+    connect_with(target, database, for_command).await
+}
+
+/// As [`connect_to`], for statements that name a service's tables without their schema.
+pub async fn connect_to_service(target: &dyn Servers) -> Result<Client> {
+    connect_with(target, None, |url| Ok(Login::parse(url)?.for_service())).await
+}
+
+/// As [`connect_to_database`], for the user's own statements. They get every setting.
+pub async fn connect_for_user(target: &dyn Servers, database: Option<&str>) -> Result<Client> {
+    connect_with(target, database, Login::parse).await
+}
+
+fn for_command(url: &str) -> Result<Login, Error> {
+    Ok(Login::parse(url)?.for_command())
+}
+
+async fn connect_with(
+    target: &dyn Servers,
+    database: Option<&str>,
+    parse: Parse,
+) -> Result<Client> {
     let mut urls = target.urls()?;
     if let Some(database) = database {
         urls = in_database(urls, database);
     }
-    log_in(&urls).await.map_err(|error| match error.sqlstate() {
+    let connected = first_login(&urls, parse).await;
+    connected.map_err(|error| match error.sqlstate() {
         Some(_) => not_connected(&urls, &error),
         None => target.unanswered(not_connected(&urls, &error)),
     })
@@ -56,50 +81,63 @@ pub async fn server_kind(client: &Client) -> Result<ServerKind> {
 /// The same URLs with another database.
 pub fn in_database(mut urls: Vec<String>, database: &str) -> Vec<String> {
     for url in &mut urls {
-        let separator = if url.contains('?') { '&' } else { '?' };
-        *url += &format!("{separator}dbname={}", url_encode(database));
+        *url = with_parameters(url, &[("dbname", database)]);
     }
     urls
 }
 
 /// Connects to the first URL that answers. A node that is paused delays this only briefly.
 pub async fn connect(urls: &[String]) -> Result<Client> {
-    let connected = log_in(urls).await;
+    let connected = first_login(urls, for_command).await;
     connected.map_err(|error| not_connected(urls, &error))
 }
 
-/// As [`connect`], for a caller that must tell a refused login from a node that is down.
+/// As [`connect`], for a caller that must tell a refused login from a node that is down. It reads
+/// no variable, so that a wrong one cannot make a healthy node look down.
 pub fn log_in(urls: &[String]) -> BoxFuture<'_, Result<Client, Error>> {
-    Box::pin(first_login(urls))
+    first_login(urls, |url| Login::parse_with(url, |_| None))
 }
 
-async fn first_login(urls: &[String]) -> Result<Client, Error> {
-    let _progress = Progress::start_quietly("connecting");
-    let attempts = urls.iter().map(|url| async move {
-        let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect_one(url)).await;
-        let silent = |_| Error::environment(format!("no answer within {CONNECT_TIMEOUT:?}"));
-        connected.map_err(silent)?
-    });
-    let attempts: Vec<_> = attempts.collect();
-    dbos_client::first_login(attempts).await
+fn first_login(urls: &[String], parse: Parse) -> BoxFuture<'_, Result<Client, Error>> {
+    let attempt = move |url: &String| {
+        let login = parse(url);
+        async move {
+            let login = login?;
+            let limit = login.time_limit();
+            let connected = tokio::time::timeout(limit, connect_one(&login)).await;
+            connected.map_err(|_| Error::environment(format!("no answer within {limit:?}")))?
+        }
+    };
+    let attempts: Vec<_> = urls.iter().map(attempt).collect();
+    Box::pin(async {
+        let _progress = Progress::start_quietly("connecting");
+        dbos_client::first_login(attempts).await
+    })
 }
 
 pub fn not_connected(urls: &[String], error: &Error) -> Failure {
     // The paths of the certificates would bury the cause.
     let shorten = |url: &String| {
-        let url = without_password(url);
-        url.split("?ssl").next().unwrap_or_default().to_owned()
+        let Ok(mut parameters) = Parameters::parse(url) else {
+            return without_password(url);
+        };
+        parameters.retain(|key, _| ["user", "host", "port", "dbname"].contains(&key));
+        parameters.to_string()
     };
     let urls: Vec<String> = urls.iter().map(shorten).collect();
-    Failure::new(format!("cannot connect to {}: {error}", urls.join(", ")))
+    let message = format!("cannot connect to {}: {error}", urls.join(", "));
+    if error.sqlstate() == Some(sqlstate::INVALID_CATALOG_NAME) {
+        return Failure::not_found(message);
+    }
+    Failure::new(message)
 }
 
-async fn connect_one(url: &str) -> Result<Client, Error> {
-    let (client, mut connection) = Login::parse(url)?.connect().await?;
+async fn connect_one(login: &Login) -> Result<Client, Error> {
+    let (client, mut connection) = login.connect().await?;
     tokio::spawn(async move {
         while let Some(message) = poll_fn(|cx| connection.poll_message(cx)).await {
             match message {
-                Ok(AsyncMessage::Notice(notice)) => notify(noticed(&notice)),
+                Ok(AsyncMessage::Notice(notice)) => report_notice(&notice),
                 Ok(_) => {}
                 Err(error) => {
                     tracing::debug!("connection ended: {error}");
@@ -112,14 +150,13 @@ async fn connect_one(url: &str) -> Result<Client, Error> {
 }
 
 /// As psql has it.
-fn noticed(notice: &DbError) -> String {
-    let mut text = format!("{}:  {}", notice.severity(), notice.message());
+fn report_notice(notice: &DbError) {
+    notify(format!("{}:  {}", notice.severity(), notice.message()));
     for (name, more) in [("DETAIL", notice.detail()), ("HINT", notice.hint())] {
         if let Some(more) = more {
-            text += &format!("\n{name}:  {more}");
+            notify(format!("{name}:  {more}"));
         }
     }
-    text
 }
 
 /// Message, SQLSTATE and hint of an error.

@@ -39,7 +39,10 @@ pub struct Failure {
     /// The class, which is also the exit code of `dbos`: 2 for invalid arguments, 4 for a missing
     /// object, [`UNKNOWN`], [`TRY_AGAIN`], [`INTERRUPTED`], and 1 for any other cause.
     pub code: u8,
+    /// It is printed as one line, so a value in it cannot add a false one.
     pub message: String,
+    /// Further lines, such as a quotation of a file.
+    pub details: Vec<String>,
     /// What the user can do about it.
     pub hint: Option<String>,
 }
@@ -76,12 +79,22 @@ impl Failure {
         Self {
             code,
             message: message.to_string(),
+            details: Vec::new(),
             hint: None,
         }
     }
 
     pub fn hint(mut self, hint: impl Display) -> Self {
         self.hint = Some(hint.to_string());
+        self
+    }
+
+    /// For a message that has several lines on purpose. The further lines become indented details.
+    pub fn in_lines(mut self) -> Self {
+        let message = std::mem::take(&mut self.message);
+        let mut lines = message.lines();
+        self.message = lines.next().unwrap_or_default().to_owned();
+        self.details.extend(lines.map(|line| format!("  {line}")));
         self
     }
 
@@ -96,6 +109,7 @@ impl Failure {
     /// Passes the message and the hint to the observer, for an operation that continues.
     pub fn report(&self) {
         notify(format!("dbos: {}", self.message));
+        self.details.iter().for_each(notify);
         if let Some(hint) = &self.hint {
             notify(format!("hint: {hint}"));
         }
@@ -110,7 +124,10 @@ impl From<std::io::Error> for Failure {
 
 impl Display for Failure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.message)
+        f.write_str(&self.message)?;
+        self.details
+            .iter()
+            .try_for_each(|line| write!(f, "\n{line}"))
     }
 }
 

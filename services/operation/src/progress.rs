@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 static OBSERVER: OnceLock<&'static dyn Observer> = OnceLock::new();
 
-/// Receives the reports of all operations. Their text may hold control characters.
+/// Receives the reports of all operations. Each is one line, and may hold control characters.
 pub trait Observer: Sync {
     /// A warning, or a line of a long-running process's log.
     fn notice(&self, text: &str);

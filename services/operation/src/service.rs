@@ -32,7 +32,17 @@ pub async fn client_with(target: &dyn Servers, options: Options) -> Result<Clien
     connect_to(&servers(&target.urls()?)?, target, options).await
 }
 
+/// As [`client_with`], for statements that look up the user's tables by the user's `search_path`.
+pub async fn client_for_names(target: &dyn Servers, options: Options) -> Result<Client> {
+    connect_to(&parse(&target.urls()?)?.for_command(), target, options).await
+}
+
+/// The servers at `urls`, with the settings under which the services' procedures run.
 pub fn servers(urls: &[String]) -> Result<dbos_client::Target> {
+    Ok(parse(urls)?.for_service())
+}
+
+fn parse(urls: &[String]) -> Result<dbos_client::Target> {
     Ok(urls.join(",").parse()?)
 }
 

@@ -52,13 +52,24 @@ BEGIN
             SELECT DISTINCT * FROM dbos_provenance_trace(
                 starts, goals, forwards, since, (1000000 * extract(epoch FROM coalesce(within, interval '1000 years')))::int8,
                 (1000000 * extract(epoch FROM coalesce(within, usual)))::int8, max_depth)
+        ), reached AS (
+            -- One row stands for its table, and one actor for all.
+            SELECT CASE WHEN (e.action = 'read') = forwards THEN 'user:' WHEN starts_with(e.identity, 'inode:') THEN 'inode:'
+                        ELSE coalesce(e.container, e.object) END AS node, min(e.at) AS at
+            FROM edge e WHERE e.action <> 'delete' OR NOT forwards GROUP BY 1
         )
         SELECT e.depth, CASE WHEN e.action = 'read' THEN coalesce(f.node, e.object) ELSE e.actor END,
                CASE WHEN e.action = 'read' THEN e.actor ELSE coalesce(f.node, e.object) END, e.at, e.action, e.identity,
                e.container, e.is_goal
         FROM edge e LEFT JOIN provenance.shown_names(
             ARRAY(SELECT DISTINCT o.identity FROM edge o WHERE starts_with(o.identity, 'inode:')), since) f
-            ON f.identity = e.identity;
+            ON f.identity = e.identity
+        UNION ALL
+        -- This part adds no row. A path to the goal is an answer, whatever else is missing.
+        SELECT NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
+        FROM (SELECT coalesce(array_agg(r.node), '{}') AS nodes, coalesce(array_agg(r.at), '{}') AS times FROM reached r) a
+        WHERE CASE WHEN EXISTS (SELECT 1 FROM edge e WHERE e.is_goal AND e.action <> 'delete') THEN false
+                   ELSE NOT provenance.require_complete(subject, forwards, since, a.nodes, a.times) END;
 END
 $$;
 

@@ -13,16 +13,23 @@ $$;
 -- Why no events can undo the changes of a table for the caller, or NULL.
 CREATE OR REPLACE FUNCTION provenance.obstacle(relation text, moment timestamptz) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    captured record;
 BEGIN
+    SELECT t.* INTO captured FROM dbos.provenance_tables t WHERE t.table_name = relation;
     IF (moment <= clock_timestamp()) IS NOT TRUE THEN
         RAISE EXCEPTION 'the time must be in the past' USING ERRCODE = '22023';
     END IF;
     RETURN CASE
-        WHEN NOT EXISTS (SELECT 1 FROM dbos.provenance_tables t WHERE t.table_name = relation AND t.level <> 'writes')
-            THEN 'its rows are not captured'
+        WHEN coalesce(captured.level, 'writes') = 'writes' THEN 'its rows are not captured'
         WHEN NOT EXISTS (SELECT 1 FROM provenance.columns(relation) c WHERE c.key_position IS NOT NULL)
             THEN 'it has no primary key'
+        WHEN captured.writes_since > moment THEN 'it has been captured only since ' || captured.writes_since
+        WHEN captured.layout_since > moment THEN 'it was created, restored or altered at ' || captured.layout_since
         WHEN row_security_active(relation) THEN 'row-level security hides its events from you'
+        WHEN NOT EXISTS (SELECT 1 FROM dbos_provenance_readable() r
+                         WHERE r.table_oid = captured.table_oid AND r.since <= moment)
+            THEN 'you have not had the right to read it ever since'
         -- A rollback leaves no events. It does no harm to a moment before the time that it restored.
         ELSE (SELECT 'the cluster was rolled back at ' || e.at FROM dbos.events e
               WHERE e.kind = 'rollback' AND e.at > moment
@@ -44,7 +51,8 @@ BEGIN
         ELSE (SELECT CASE e.kind WHEN 'gap' THEN 'events were lost' WHEN 'truncate' THEN 'it was truncated'
                                  ELSE 'a change was captured without its rows' END || ' at ' || e.at
               FROM dbos_provenance_between(moment, 'infinity') e
-              WHERE e.at > moment AND (e.kind = 'gap' OR (e.table_oid = to_regclass(relation)::oid AND e.kind <> 'read'
+              WHERE e.at > moment AND (e.kind = 'gap' OR (e.table_oid = to_regclass(relation)::oid
+                    AND e.kind IN ('insert', 'update', 'delete', 'truncate')
                     AND e.database_name = current_database() AND e.old_row IS NULL AND e.new_row IS NULL))
               LIMIT 1) END;
     IF cause IS NOT NULL THEN
@@ -92,7 +100,7 @@ BEGIN
             SELECT e.key, e.old_row AS content, e.at, e.partition_id, e.position
             FROM dbos_provenance_between(moment, 'infinity') e
             WHERE e.database_name = current_database() AND e.table_oid = to_regclass(relation)::oid AND e.at > moment
-              AND e.kind <> 'read' AND e.key @> key_part
+              AND e.kind IN ('insert', 'update', 'delete') AND e.key @> key_part
             UNION ALL
             SELECT l.key, l.content, 'infinity', 0, 0 FROM unnest(keys, contents) l (key, content)
         ), first AS (

@@ -102,6 +102,8 @@ $$;
 CREATE OR REPLACE FUNCTION provenance.who(node text, since timestamptz DEFAULT '-infinity')
 RETURNS TABLE (actor text, user_name text, action text, object text, transactions int8, first_at timestamptz,
                last_at timestamptz) LANGUAGE sql STABLE AS $$
+    -- Only the object's own readers matter, but an actor may have read any table.
+    SELECT provenance.require_complete(node, cardinality(provenance.tables_of(node)) > 0, since);
     WITH used AS MATERIALIZED (
         SELECT * FROM dbos_provenance_accesses(since, 'infinity', provenance.aliases(node, since))
     )
@@ -117,11 +119,8 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     full_name text := provenance.node(subject);
     needed    text := CASE WHEN full_name ~ '^file:' THEN 'public.directory'
-                           WHEN full_name ~ '^(message|queue):mailbox:' THEN 'public.message'
                            WHEN full_name ~ '^(message|queue):topic:' THEN 'mq.publication'
-                           WHEN full_name ~ '^(message|queue):' THEN 'mq.message'
-                           WHEN full_name ~ '^table:' THEN substring(full_name, 7)
-                           ELSE substring(full_name FROM '^row:((?:"[^"]*"|[^":])+):') END;
+                           ELSE (provenance.tables_of(full_name))[1] END;
 BEGIN
     IF EXISTS (SELECT 1 FROM dbos_provenance_accesses(since, 'infinity', provenance.aliases(full_name, since))) THEN
         RETURN true;

@@ -33,6 +33,7 @@ pub const SERVICE: Service = Service {
     migrations: &[sql_file!("0001_accesses.sql")],
     procedures: &[
         sql_file!("accesses.sql"),
+        sql_file!("completeness.sql"),
         sql_file!("subjects.sql"),
         sql_file!("lineage.sql"),
         sql_file!("activity.sql"),

@@ -13,7 +13,7 @@ pub const POSITIONS: &str = include_str!("../sql/commands/positions.sql");
 pub const FEED: &str = include_str!("../sql/commands/feed.sql");
 pub const ACK: &str = "SELECT dbos_provenance_ack($1::text, $2::int4, $3::int8)";
 
-/// The questions take the subject and the start of the period.
+/// The questions take the subject, the start of the period, and whether a partial answer will do.
 pub const WHO: &str = include_str!("../sql/commands/who.sql");
 pub const REQUIRE_KNOWN: &str = "SELECT provenance.require_known($1::text, $2::text::timestamptz)";
 /// The searches also take the window and the depth.
@@ -22,7 +22,5 @@ pub const DOWNSTREAM: &str = include_str!("../sql/commands/downstream.sql");
 /// This also takes the destination.
 pub const LEAK: &str = include_str!("../sql/commands/leak.sql");
 pub const SINCE: &str = include_str!("../sql/commands/since.sql");
-/// How many events were not recorded since a time.
-pub const LOST: &str = "SELECT * FROM dbos_provenance_lost($1::text::timestamptz, 'infinity')";
 /// A warning for each consumer that holds back much of a journal.
 pub const LAGGING_CONSUMERS: &str = include_str!("../sql/commands/lagging_consumers.sql");

@@ -167,3 +167,29 @@ def test_a_file_too_large_for_one_deletion_is_replaced(fs, name, parallel):
     assert fs.cat(name) == data
     fs.pipe(name, b"small")
     assert fs.cat(name) == b"small"
+
+
+def test_private_files_stay_private(fs, cluster, name, tmp_path):
+    def mode(path):
+        query = f"SELECT mode FROM fs.files WHERE path = '/{path}'"
+        return cluster.connection.execute(query).fetchone()[0]
+
+    (tmp_path / "key").write_text("old")
+    (tmp_path / "key").chmod(0o600)
+    fs.put(str(tmp_path / "key"), name)
+    fs.write_text(name, "new")
+    fs.cp(name, f"{name}-copy")
+    fs.write_text(f"{name}-other", "new")
+    assert [mode(name), mode(f"{name}-copy"), mode(f"{name}-other")] == [0o600, 0o600, 0o644]
+
+
+def test_a_file_that_lost_a_piece_is_not_published(fs, cluster, name):
+    file = fs.open(name, "wb")
+    file.write(bytes(5 << 20))
+    cluster.connection.execute(
+        "SELECT dbfs_truncate(home, user_name, parent, name, 1) FROM directory "
+        "WHERE name LIKE '%.part'"
+    )
+    with pytest.raises(OSError, match="rolled back"):
+        file.close()
+    assert not fs.exists(name)

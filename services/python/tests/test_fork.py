@@ -84,6 +84,26 @@ def test_a_child_and_a_copy_keep_the_role_and_the_branch(cluster, name):
     branch.drop()
 
 
+def test_every_new_connection_keeps_the_settings(cluster):
+    names = ["search_path", "dbos.purpose", "app.tenant", "app.user", "lock_timeout"]
+    query = "SELECT ARRAY(SELECT current_setting(name) FROM unnest($1::text[]) name)"
+    expected = ["a, public", "ads", "7", "ann", "0"]
+    with connect() as other:
+        raw = other.connection
+        raw.execute("SET search_path = a, public; SET app.tenant = 7")
+        raw.execute("SELECT set_config(%s, %s, false)", ["app.user", "ann"])
+        with other.transaction():
+            raw.execute("SET dbos.purpose = ads")
+            raw.execute("SET LOCAL lock_timeout = 5")
+        assert in_child(lambda: other.session.value(query, names)) == expected
+        assert pickle.loads(pickle.dumps(other)).session.value(query, names) == expected
+        cluster.connection.execute("SELECT pg_terminate_backend(%s)", [raw.info.backend_pid])
+        with pytest.raises(psycopg.OperationalError):
+            while True:
+                raw.execute("SELECT 1")
+        assert other.session.value(query, names) == expected
+
+
 def test_what_a_child_cannot_share_is_refused(cluster, name):
     fs = cluster.files()
     with cluster.transaction():

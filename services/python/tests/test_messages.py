@@ -33,5 +33,5 @@ def test_a_subscription_receives_and_replays(cluster, name, settings):
     assert len(group.receive(10, wait_s=10)) == 2
     topic.publish("c")
     assert group.receive(wait_s=10)[0].payload == b"c"
-    group.drop()
+    group.drop(force=True)
     topic.drop(force=True)

@@ -36,6 +36,17 @@ def test_calls_act_as_their_owner_and_other_roles_cannot_send_any(login):
     assert ann.connection.execute("SELECT queue FROM mq.queues").fetchall() == []
 
 
+def test_a_job_does_not_inherit_its_owners_password(login, monkeypatch):
+    ann = login("ann")
+    monkeypatch.setenv("PGPASSWORD", "secret-of-ann")
+    monkeypatch.setenv("A", "postgres://ann:secret-of-ann@h/d")
+    monkeypatch.setenv("B", "postgres://h/d?password=secret%2dof-ann&user=ann")
+    monkeypatch.setenv("C", "postgres://ann:other@h/d")
+    job = ann.jobs.submit(["sh", "-c", "echo ${PGPASSWORD-none} $A $B $C"])
+    expected = b"none postgres://ann@h/d postgres://h/d?user=ann postgres://ann:other@h/d\n"
+    assert job.result() == expected
+
+
 def test_commands_in_a_task_use_its_login(login):
     command = ["dbos", "sql", "--csv", "-c", "SELECT current_user"]
     job = login("ann").jobs.submit(command, env={"PGPASSWORD": "inherited"})

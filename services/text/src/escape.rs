@@ -1,4 +1,5 @@
-//! Makes users' text safe to print: a control character must not act on the terminal.
+//! Makes users' text safe to print: a control character must not act on the terminal, begin a
+//! line, or reorder the text around it.
 //!
 //! The notation is psql's: `\r`, `\x1B`, `\u009B`. JSON output and `dbos fs cat` are exact and do
 //! not pass through here.
@@ -18,11 +19,18 @@ pub fn line(text: &str) -> String {
             '\n' => escaped.push_str(r"\n"),
             '\r' => escaped.push_str(r"\r"),
             _ if c.is_ascii_control() => escaped.push_str(&format!(r"\x{:02X}", c as u32)),
-            _ if c.is_control() => escaped.push_str(&format!(r"\u{:04X}", c as u32)),
+            _ if c.is_control() || is_layout_control(c) => {
+                escaped.push_str(&format!(r"\u{:04X}", c as u32))
+            }
             _ => escaped.push(c),
         }
     }
     escaped
+}
+
+/// Unicode's `Bidi_Control` characters, and its separators of lines and paragraphs.
+fn is_layout_control(c: char) -> bool {
+    matches!(c, '\u{61C}' | '\u{200E}' | '\u{200F}' | '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Like [`line()`], for the name of a local file.
@@ -73,6 +81,7 @@ mod tests {
     fn control_characters_are_written_as_psql_writes_them() {
         let text = "\x1b[31m\x07\r\x7f\u{9b}é\\\n\0";
         assert_eq!(line(text), r"\x1B[31m\x07\r\x7F\u009Bé\\n\x00");
+        assert_eq!(line("a\u{202e}\u{2066}\u{2028}א"), r"a\u202E\u2066\u2028א");
         assert_eq!(lines("a\r\nb\tc"), "a\\r\nb\tc");
         assert_eq!(bytes(b"\x1b\x9b\xc3\xa9\n"), "\\x1B\\x9Bé\n");
         assert_eq!(aligned("日本\tx\n\ty"), "日本    x\n        y");

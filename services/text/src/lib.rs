@@ -3,6 +3,7 @@
 
 pub mod decode;
 pub mod escape;
+pub mod json;
 pub mod removed_variable;
 pub mod times;
 pub mod units;

@@ -1,16 +1,19 @@
 //! Durations and times as users spell them. Every command and job file reads them here.
 //!
-//! All flags accept the same spellings. They differ in their bounds, in whether they look forward
-//! or back, and in the zone of a time without an offset, which each flag's help names.
+//! All flags accept the same spellings. They differ in their bounds, and in whether they look
+//! forward or back. A time without an offset is refused, unless the local zone and UTC read it alike.
+//! Only Slurm's options read it as local, as Slurm does.
 
 use std::time::{Duration, SystemTime};
 
 use chrono::{
-    DateTime, Days, Local, NaiveDate, NaiveTime, SecondsFormat, TimeDelta, TimeZone, Utc,
+    DateTime, Days, FixedOffset, Local, NaiveDate, NaiveTime, SecondsFormat, TimeDelta, TimeZone,
 };
 
 const DURATION_MAX: Duration = Duration::from_secs(1_000_000_000);
 const DURATION_EXAMPLES: &str = "such as 90s, 1h30m or 01:30:00";
+const PAST_EXAMPLES: &str =
+    "expected a time such as '2026-01-31 14:00+01', an age such as 10m, or a commit stamp";
 /// The names that at(1) and Slurm have for hours of the day.
 const NAMED_HOURS: [(&str, u32); 5] = [
     ("midnight", 0),
@@ -126,17 +129,20 @@ fn time_of_day(text: &str) -> Option<NaiveTime> {
     formats.into_iter().find_map(parse)
 }
 
-/// A date with or without a time of day and an offset. `now` gives the zone and the current day.
-fn dated<Z: TimeZone>(text: &str, now: &DateTime<Z>) -> Option<DateTime<Z>> {
-    let spaced = text
-        .to_ascii_uppercase()
-        .replace("UTC", "Z")
-        .replacen('T', " ", 1);
-    for format in ["%F %H:%M %#z", "%F %H:%M:%S%.f %#z"] {
-        if let Ok(moment) = DateTime::parse_from_str(&spaced, format) {
-            return Some(moment.with_timezone(&now.timezone()));
-        }
+/// Splits `Z`, `UTC`, `+01`, `-0130` or `+01:30` off the end of a time.
+fn split_offset(text: &str) -> Option<(&str, FixedOffset)> {
+    let upper = text.to_ascii_uppercase();
+    if let Some(time) = upper.strip_suffix('Z').or(upper.strip_suffix("UTC")) {
+        return Some((text[..time.len()].trim_end(), FixedOffset::east_opt(0)?));
     }
+    let (time, offset) = text.split_at(text.rfind(['+', '-'])?);
+    let epoch =
+        DateTime::parse_from_str(&format!("1970-01-01 00:00 {offset}"), "%F %R %#z").ok()?;
+    Some((time.trim_end(), *epoch.offset()))
+}
+
+/// A date with or without a time of day. `now` gives the zone and the current day.
+fn dated<Z: TimeZone>(text: &str, now: &DateTime<Z>) -> Option<DateTime<Z>> {
     let (today, lower) = (now.date_naive(), text.to_ascii_lowercase());
     let named = [("yesterday", -1), ("today", 0), ("tomorrow", 1)];
     let named = named
@@ -164,70 +170,148 @@ fn at_local_time<Z: TimeZone>(
         .earliest()
 }
 
-fn moment_after<Z: TimeZone>(text: &str, now: DateTime<Z>) -> Option<DateTime<Z>> {
-    if let Some(time) = time_of_day(text) {
-        let on = |days| at_local_time(&now, now.date_naive() + Days::new(days), time);
-        return (0..3).filter_map(on).find(|moment| *moment > now);
+/// Which occurrence a time of day without a date stands for.
+#[derive(Clone, Copy)]
+enum Occurrence {
+    Next,
+    Latest,
+}
+
+impl Occurrence {
+    /// Reads a time without an offset in the zone of `now`.
+    fn in_zone<Z: TimeZone>(self, text: &str, now: &DateTime<Z>) -> Option<DateTime<FixedOffset>> {
+        let Some(time) = time_of_day(text) else {
+            return Some(dated(text, now)?.fixed_offset());
+        };
+        let today = now.date_naive();
+        let found = (0..3).map(Days::new).find_map(|days| match self {
+            Self::Next => at_local_time(now, today + days, time).filter(|moment| moment > now),
+            Self::Latest => at_local_time(now, today - days, time).filter(|moment| moment <= now),
+        });
+        Some(found?.fixed_offset())
     }
-    dated(text, &now).or_else(|| Some(now + delay(text)?))
+
+    fn with_offset<Z: TimeZone>(
+        self,
+        text: &str,
+        now: &DateTime<Z>,
+    ) -> Option<DateTime<FixedOffset>> {
+        let (time, offset) = split_offset(text)?;
+        self.in_zone(time, &now.with_timezone(&offset))
+    }
+
+    /// `None` if the text is no time. Fails if it has two meanings.
+    fn read<Z: TimeZone>(
+        self,
+        text: &str,
+        now: &DateTime<Z>,
+    ) -> Result<Option<DateTime<FixedOffset>>, String> {
+        let Some(utc) = self.in_zone(text, &now.to_utc()) else {
+            return Ok(self.with_offset(text, now));
+        };
+        let spelled =
+            |time: DateTime<FixedOffset>| time.to_rfc3339_opts(SecondsFormat::AutoSi, true);
+        match self.in_zone(text, now) {
+            Some(local) if local == utc => Ok(Some(utc)),
+            Some(local) => Err(format!(
+                "{text:?} needs an offset: write {} for local time, or {} for UTC",
+                spelled(local),
+                spelled(utc)
+            )),
+            None => Err(format!(
+                "{text:?} needs an offset: the local zone skips that time, and {} is UTC",
+                spelled(utc)
+            )),
+        }
+    }
+
+    /// As Slurm reads a time: without an offset, it is local.
+    fn read_local(self, text: &str) -> Option<DateTime<FixedOffset>> {
+        let now = Local::now();
+        let local = self.in_zone(text, &now);
+        local.or_else(|| self.with_offset(text, &now))
+    }
 }
 
-/// A time of day is its latest occurrence.
-fn moment_before<Z: TimeZone>(text: &str, now: &DateTime<Z>) -> Option<DateTime<Z>> {
-    let Some(time) = time_of_day(text) else {
-        return dated(text, now);
-    };
-    let on = |days| at_local_time(now, now.date_naive() - Days::new(days), time);
-    (0..3).filter_map(on).find(|moment| moment <= now)
+/// `time`, or else the end of the delay `text`, as RFC 3339.
+fn start_time(text: &str, time: Option<DateTime<FixedOffset>>) -> Result<String, String> {
+    let example = "expected a time such as 22:30+01, 2030-01-31T08:00:00Z or +10m";
+    let time = time.map(|time| time.with_timezone(&Local));
+    let time = time.or_else(|| Some(Local::now() + delay(text)?));
+    Ok(time.ok_or(example)?.to_rfc3339())
 }
 
-/// A start time as RFC 3339. A time without an offset is local; a time of day is its next occurrence.
+/// A time or a delay, as RFC 3339. A time of day is its next occurrence.
 pub fn future(text: &str) -> Result<String, String> {
-    let example = "expected a time such as 22:30, '2030-01-31 08:00', 2030-01-31T08:00:00Z or +10m";
-    let moment = moment_after(text.trim(), Local::now()).ok_or(example)?;
-    Ok(moment.to_rfc3339())
+    let text = text.trim();
+    start_time(text, Occurrence::Next.read(text, &Local::now())?)
 }
 
-/// A time or an age. A time without an offset is local.
-pub fn past_local(text: &str) -> Result<SystemTime, String> {
+/// As [`future`], for Slurm's options.
+pub fn future_local(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    start_time(text, Occurrence::Next.read_local(text))
+}
+
+/// `time`, or else the moment of the age `text`.
+fn past_time(text: &str, time: Option<DateTime<FixedOffset>>) -> Result<SystemTime, String> {
     if let Some(age) = age(text) {
         let moment = SystemTime::now().checked_sub(age);
         return Ok(moment.map_or(SystemTime::UNIX_EPOCH, |at| at.max(SystemTime::UNIX_EPOCH)));
     }
-    let example = "expected a time such as '2026-01-31 14:00', or a duration such as 10m";
-    let moment = moment_before(text.trim(), &Local::now()).ok_or(example)?;
-    Ok(moment.into())
+    let example = "expected a time such as '2026-01-31 14:00+01', or a duration such as 10m";
+    Ok(time.ok_or(example)?.into())
 }
 
-/// A time or an age as SQL text, for a server to resolve by its own clock. A time without an offset
-/// is UTC. Other text, such as a commit stamp, is left for the server to read or refuse.
-pub fn past_utc(text: &str) -> String {
+/// A time or an age. A time of day is its latest occurrence.
+pub fn past(text: &str) -> Result<SystemTime, String> {
+    past_time(text, Occurrence::Latest.read(text.trim(), &Local::now())?)
+}
+
+/// As [`past`], for Slurm's options.
+pub fn past_local(text: &str) -> Result<SystemTime, String> {
+    past_time(text, Occurrence::Latest.read_local(text.trim()))
+}
+
+/// A time or an age as SQL text, for a server to resolve by its own clock. Other text, such as a
+/// commit stamp or the name of a snapshot, is left for the server to read or refuse.
+pub fn past_utc(text: &str) -> Result<String, String> {
+    past_utc_at(text, &Local::now())
+}
+
+fn past_utc_at<Z: TimeZone>(text: &str, now: &DateTime<Z>) -> Result<String, String> {
     // In a SQL interval, M means minutes instead of months.
     let is_sql_interval = text.starts_with('-') && text.contains('M');
     if is_sql_interval || text.parse::<u64>().is_ok() {
-        return text.into();
+        return Ok(text.into());
     }
     if let Some(age) = age(text) {
-        return format!("-{}", sql_interval(age));
+        return Ok(format!("-{}", sql_interval(age)));
     }
-    let moment = moment_before(text.trim(), &Utc::now());
-    moment.map_or_else(|| text.into(), |at| at.format("%F %T%.6f+00").to_string())
+    if let Some(moment) = Occurrence::Latest.read(text.trim(), now)? {
+        return Ok(moment.to_utc().format("%F %T%.6f+00").to_string());
+    }
+    // The server knows more spellings of a time, and reads them in its own zone.
+    let is_name = text.starts_with(char::is_alphabetic) && !text.contains([' ', ':', '/', ',']);
+    let is_utc = now.naive_local() == now.naive_utc();
+    if is_name || text.starts_with('-') || is_utc {
+        return Ok(text.into());
+    }
+    Err(format!("cannot read {text:?}: {PAST_EXAMPLES}"))
 }
 
-/// A time, an age or a commit stamp, as a commit stamp. A time without an offset is UTC.
+/// A time, an age or a commit stamp, as a commit stamp.
 pub fn past_stamp(text: &str) -> Result<i64, String> {
-    let (text, now) = (text.trim(), Utc::now());
+    let text = text.trim();
+    let now = Local::now();
     let stamp = text.parse::<i64>().ok().filter(|stamp| *stamp >= 0);
     let ago = || {
         now.timestamp_micros()
             .checked_sub(age(text)?.as_micros().try_into().ok()?)
     };
-    let stamp = stamp
-        .or_else(ago)
-        .or_else(|| Some(moment_before(text, &now)?.timestamp_micros()));
-    let example =
-        "expected a time such as '2026-01-31 14:00', an age such as 10m, or a commit stamp";
-    Ok(stamp.ok_or(example)?.max(0))
+    let time = Occurrence::Latest.read(text, &now)?;
+    let stamp = stamp.or_else(ago).or(time.map(|at| at.timestamp_micros()));
+    Ok(stamp.ok_or(PAST_EXAMPLES)?.max(0))
 }
 
 pub fn sql_interval(duration: Duration) -> String {
@@ -268,10 +352,10 @@ mod tests {
     }
 
     #[test]
-    fn a_time_without_an_offset_is_local() {
+    fn a_time_without_an_offset_is_refused_outside_utc_with_both_spellings() {
         let now = DateTime::parse_from_rfc3339("2030-01-31T12:00:00+02:00").unwrap();
-        let at = |text| moment_after(text, now).map(|moment| moment.to_rfc3339());
-        for (text, expected) in [
+        let at = |text| Occurrence::Next.read(text, &now);
+        for (text, local) in [
             ("22:30", "2030-01-31T22:30:00"),
             ("08:00:05", "2030-02-01T08:00:05"),
             ("4pm", "2030-01-31T16:00:00"),
@@ -281,17 +365,42 @@ mod tests {
             ("tomorrow teatime", "2030-02-01T16:00:00"),
             ("2030-03-01", "2030-03-01T00:00:00"),
             ("2030-03-01 08:00", "2030-03-01T08:00:00"),
+        ] {
+            let utc = Occurrence::Next.read(text, &now.to_utc()).unwrap().unwrap();
+            let utc = utc.format("%FT%TZ");
+            let spellings = format!("write {local}+02:00 for local time, or {utc} for UTC");
+            assert!(at(text).unwrap_err().ends_with(&spellings), "{text}");
+            assert!(past_utc_at(text, &now).is_err(), "{text}");
+        }
+        for text in ["2030/01/30 08:00", "Jan 30 2030", "20300130T0800"] {
+            assert!(past_utc_at(text, &now).is_err(), "{text}");
+        }
+        assert_eq!(past_utc_at("night-1", &now).unwrap(), "night-1");
+        for (text, expected) in [
             ("2030-03-01T08:00:00Z", "2030-03-01T10:00:00"),
             ("2030-03-01 08:00:00+01", "2030-03-01T09:00:00"),
             ("2030-03-01 08:00 UTC", "2030-03-01T10:00:00"),
-            ("+10m", "2030-01-31T12:10:00"),
-            ("now+1hour", "2030-01-31T13:00:00"),
-            ("5s", "2030-01-31T12:00:05"),
+            ("2030-03-01 08:00 -0130", "2030-03-01T11:30:00"),
+            ("22:30+02", "2030-01-31T22:30:00"),
+            ("11:00Z", "2030-01-31T13:00:00"),
+            ("tomorrow 4pm +01:00", "2030-02-01T17:00:00"),
         ] {
-            assert_eq!(at(text), Some(format!("{expected}+02:00")), "{text}");
+            let expected = DateTime::parse_from_rfc3339(&format!("{expected}+02:00"));
+            assert_eq!(at(text), Ok(expected.ok()), "{text}");
         }
-        for text in ["", "25:00", "2030-02-30", "1-2", "01-02-03", "later"] {
-            assert_eq!(at(text), None, "{text}");
+        for text in [
+            "",
+            "25:00",
+            "2030-02-30",
+            "1-2",
+            "01-02-03",
+            "later",
+            "+10m",
+        ] {
+            assert_eq!(at(text), Ok(None), "{text}");
+        }
+        for (text, seconds) in [("+10m", 600), ("now+1hour", 3600), ("5s", 5)] {
+            assert_eq!(delay(text), Some(Duration::from_secs(seconds)), "{text}");
         }
     }
 
@@ -303,17 +412,17 @@ mod tests {
             "1970-01-01 03:00:00+02",
             &shown(hour),
         ] {
-            assert_eq!(past_local(text), Ok(hour), "{text}");
-            assert_eq!(past_utc(text), "1970-01-01 01:00:00.000000+00");
+            assert_eq!(past(text), Ok(hour), "{text}");
+            assert_eq!(past_utc(text).unwrap(), "1970-01-01 01:00:00.000000+00");
         }
         assert_eq!(past_local("2026-01-31"), past_local("2026-01-31 00:00"));
         for text in ["1h30m", "-1h30m", "90 min ago", "now-90m", "-01:30:00"] {
             assert_eq!(age(text), Some(Duration::from_secs(5400)), "{text}");
-            assert_eq!(past_utc(text), "-5400 seconds");
+            assert_eq!(past_utc(text).unwrap(), "-5400 seconds");
         }
         for text in ["1766000000000000", "-infinity", "-01:30", "-5M", "soon"] {
-            assert_eq!(past_utc(text), text);
+            assert_eq!(past_utc(text).unwrap(), text);
         }
-        assert!(past_local("soon").is_err());
+        assert!(past("soon").is_err());
     }
 }

@@ -69,7 +69,7 @@ impl Workflows {
         let sql = format!("SELECT to_jsonb(q)::text FROM (\n{query}\n) q");
         let rows = self.client.query(&sql, params).await?;
         rows.iter()
-            .map(|row| Ok(serde_json::from_str(row.try_get(0)?)?))
+            .map(|row| Ok(dbos_text::json::parse(row.try_get(0)?)?))
             .collect()
     }
 }

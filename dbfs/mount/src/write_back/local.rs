@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use dbfs::posix::{Changes, Inode, NewInode, Unstored};
+use dbfs::posix::{Changes, Inode, NewInode, Unstored, Version};
 use dbos_client::LeaseId;
 use tokio::sync::RwLockReadGuard;
 
@@ -54,7 +54,8 @@ impl State {
         .await
     }
 
-    pub async fn write_locally(&self, number: i64, buffer: &Buffer) -> Option<()> {
+    /// Returns the file's new version.
+    pub async fn write_locally(&self, number: i64, buffer: &Buffer) -> Option<Version> {
         let write = |unstored: &mut Unstored| {
             let mut inode = unstored.inode.clone();
             buffer.apply_to(&mut inode);
@@ -70,7 +71,7 @@ impl State {
             }
             (inode.stored_bytes, inode.version) = (inode.size, inode.version + 1);
             unstored.inode = inode;
-            Some(())
+            Some(Version::from(&unstored.inode))
         };
         self.update(number, write).await
     }
@@ -87,11 +88,11 @@ impl State {
         Some(Bytes::copy_from_slice(&data[within(start)..within(stop)]))
     }
 
-    async fn update(
+    async fn update<T>(
         &self,
         number: i64,
-        change: impl FnOnce(&mut Unstored) -> Option<()>,
-    ) -> Option<()> {
+        change: impl FnOnce(&mut Unstored) -> Option<T>,
+    ) -> Option<T> {
         lock(&self.known).batch.get(number)?;
         let _gate = self.write_back.as_ref()?.gate.read().await;
         let mut known = lock(&self.known);
@@ -100,9 +101,10 @@ impl State {
         known.covered(number)?;
         let unstored = known.batch.get(number)?;
         let before = unstored.data.len();
-        change(unstored)?;
+        let result = change(unstored)?;
         known.batch.bytes += unstored.data.len().saturating_sub(before);
-        self.publish(&mut known, number)
+        self.publish(&mut known, number)?;
+        Some(result)
     }
 
     /// Makes the row of an inode in the batch the one that the mount answers with.

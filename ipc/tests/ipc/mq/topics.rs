@@ -126,7 +126,8 @@ async fn retention_removes_old_messages_and_idle_temporary_subscriptions() {
             ("size", Retention { bytes: Some(3), ..Retention::default() }),
             ("time", Retention { time: Some(SHORT), ..Retention::default() }),
         ];
-        let queue = subscribe(broker, "durable", "*", Start::New).await;
+        broker.subscribe("lasting", "*", Start::New, Some(LONG)).await.unwrap();
+        let queue = broker.open("sub:lasting").await.unwrap();
         broker.subscribe("temporary", "*", Start::New, Some(SHORT * 2)).await.unwrap();
         for (topic, keep) in limits {
             assert!(broker.create_topic(topic, keep).await.unwrap());
@@ -141,7 +142,7 @@ async fn retention_removes_old_messages_and_idle_temporary_subscriptions() {
         assert_eq!(state(broker.open("sub:temporary").await), "P0002");
         assert_eq!(state(broker.remove_topic("size", false).await), "55000");
         broker.remove_topic("size", true).await.unwrap();
-        broker.unsubscribe("durable").await.unwrap();
+        broker.unsubscribe("lasting").await.unwrap();
         assert_eq!(sql(broker, counts).await, "(2,0,2)");
         assert_eq!(sql(broker, "SELECT (topics, subscriptions) FROM mq.stream").await, "(2,0)");
     })

@@ -45,8 +45,8 @@ impl NodeConfig {
     /// The smallest budget of memory.
     pub const MEMORY_BYTES_MIN: u64 = 256 << 20;
 
-    /// A line of the file `NODE` in every data directory that was created since nodes check their
-    /// clients' Unix user.
+    /// A line of the file `NODE` in new data directories. Without it, the last release would admit
+    /// every Unix user to such a directory.
     pub const OWNER_CHECK: &str = "owner-check 1";
 
     /// How many of a machine's cores its nodes use by default. On a small machine, event loops on
@@ -64,8 +64,7 @@ impl NodeConfig {
 
     /// Whether every Unix user of the machine may connect without a login.
     pub fn admits_local_users(&self) -> bool {
-        let is_old = || predates_owner_check(&self.data_dir);
-        !self.is_secure() && self.allow_local_users.unwrap_or_else(is_old)
+        !self.is_secure() && self.allow_local_users == Some(true)
     }
 
     /// The topology of a new cluster with these nodes, partitions and replicas.
@@ -127,12 +126,12 @@ settings! {
     socket_directory: String = "@dbos".into();
     /// Directory with the trusted authorities `ca.crt` and this node's certificate and key
     /// `node.pem`, resolved like `data_dir`. If it is set, clients need TLS and must log in, nodes
-    /// use mutual TLS, and `socket_directory` and `database_fallback` are off. Empty: no
+    /// use mutual TLS, and `socket_directory` is off. Empty: no
     /// encryption and no logins.
     tls_dir: PathBuf = PathBuf::new();
     /// Whether a node without `tls_dir` admits every Unix user of the machine. Each of them can
     /// then run commands as the user of the workers. false: it admits only its own user, root and
-    /// the cluster's tasks. Unset: false, unless the data directory is older than this setting.
+    /// the cluster's tasks. Unset: false.
     allow_local_users: Option<bool> = None;
     /// Port on 127.0.0.1 that serves Prometheus metrics (`GET /metrics`). 0: disabled.
     metrics_port: u16 = 0;
@@ -308,12 +307,12 @@ settings! {
     result_bytes_max: u64 = 256 << 20;
     /// Prepared query plans that each event loop caches.
     plan_cache_max: u32 = 2_048;
-    /// A connection to a database that was never created reaches `dbos`, with a warning.
-    database_fallback: bool = true;
 }
 
 /// Settings that had another name once.
 const RENAMED: [(&str, &str); 1] = [("prepared_bytes_max", "kept_bytes_max")];
+/// A setting that no longer exists. Stored files have it, because they list every setting.
+const REMOVED: &str = "database_fallback";
 
 impl NodeConfig {
     /// Reads and checks a configuration file. Relative paths in it are relative to the file's directory.
@@ -352,6 +351,8 @@ impl NodeConfig {
             .iter()
             .filter(|(old, new)| table.contains_key(*old) && !table.contains_key(*new));
         let text = renamed.fold(text.to_owned(), |text, (old, new)| text.replace(old, new));
+        // A comment keeps the numbers of the lines.
+        let text = text.replace(&format!("{REMOVED} ="), &format!("# {REMOVED} ="));
         let config: Self = toml::from_str(&text).map_err(|e| {
             invalid(e.to_string().trim_end().to_string())
                 .hint("`dbos config --default` prints every setting")
@@ -422,12 +423,6 @@ impl NodeConfig {
         u128::from_str_radix(&self.cluster_id, 16)
             .unwrap_or_else(|_| xxhash_rust::xxh3::xxh3_128(self.cluster.as_bytes()))
     }
-}
-
-/// True if a release that admitted every local user has created the directory.
-fn predates_owner_check(data_dir: &Path) -> bool {
-    let stamp = std::fs::read_to_string(data_dir.join("NODE"));
-    stamp.is_ok_and(|text| !text.lines().any(|line| line == NodeConfig::OWNER_CHECK))
 }
 
 fn invalid(message: impl Into<String>) -> Error {

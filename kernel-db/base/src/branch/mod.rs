@@ -22,6 +22,7 @@ mod delta;
 mod modes;
 pub mod reads;
 pub mod registry;
+mod released;
 mod store;
 mod taken_locks;
 

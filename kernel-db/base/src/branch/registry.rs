@@ -23,6 +23,8 @@ use crate::transaction::{Purpose, Scan, Slot, Store};
 pub const REGISTRY_ID: u32 = 0x7fff_0002;
 /// The slot of all rows but the markers.
 pub const HOME: Option<Slot> = Some(0);
+/// The expiry of a branch that lasts until it is merged or dropped.
+pub const NEVER: i64 = i64::MAX;
 
 /// The first byte of a key.
 #[derive(Clone, Copy)]
@@ -51,6 +53,11 @@ pub enum Mark {
 }
 
 impl Mark {
+    /// True of the marks that the branch of an atomic job gets when its command has succeeded.
+    pub fn is_of_job(self) -> bool {
+        matches!(self, Self::Atomic | Self::Serializable)
+    }
+
     fn key(self, branch: Branch) -> Bytes {
         let rest = [&branch.id.to_be_bytes()[..], &[self as u8]].concat();
         Kind::Mark.key_of(branch, &rest)
@@ -84,12 +91,15 @@ pub struct Record {
     pub owner: u32,
     #[prost(int64, tag = "4")]
     pub created_us: i64,
-    /// For an ended branch, when it has ended.
+    /// [`NEVER`] unless its creator has chosen a lifetime. For an ended branch, when it has ended.
     #[prost(int64, tag = "5")]
     pub expires_us: i64,
     /// The schema version of the base.
     #[prost(uint64, tag = "6")]
     pub schema_version: u64,
+    /// False in a record from the time when every branch had an expiry: see [`super::released`].
+    #[prost(bool, tag = "15")]
+    pub is_expiry_chosen: bool,
 }
 
 impl Kind {
@@ -125,7 +135,8 @@ impl Kind {
 
 impl Record {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        Self::decode(bytes).map_err(|_| damaged())
+        let record = Self::decode(bytes).map_err(|_| damaged())?;
+        Ok(super::released::without_default_expiry(record))
     }
 
     pub fn key(name: &str) -> Bytes {
@@ -170,6 +181,7 @@ impl Record {
         store.delete(&Self::key(&self.name), HOME)?;
         let ended = Self {
             expires_us: wall_us,
+            is_expiry_chosen: true,
             ..self.clone()
         };
         let key = Kind::Ended.key_of(self.branch, &[]);

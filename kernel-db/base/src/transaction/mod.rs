@@ -246,8 +246,7 @@ impl Budget {
 pub struct TxnEnv {
     /// now() in microseconds since the epoch.
     pub wall_us: i64,
-    /// Seed of random() and gen_random_uuid() in this transaction.
-    pub seed: u64,
+    pub random: crate::random::Random,
     /// This partition's number from 0 and how many there are (for sequences).
     pub partition: u32,
     pub partitions: u32,

@@ -114,10 +114,7 @@ impl Jobs {
             Work::Remove(node) => membership.remove(node).await?,
             Work::Restart(_) => membership.restart_here(false).await?,
             Work::CheckRestart(_) => membership.restart_here(true).await?,
-            Work::RollBack(time) => self.rollbacks.begin(&time, Vec::new()).await?,
-            Work::RollBackTables(chosen) => {
-                self.rollbacks.begin(&chosen.time, chosen.tables).await?
-            }
+            Work::RollBack(request) => self.rollbacks.begin(request).await?,
         }
         Ok(String::new())
     }

@@ -217,7 +217,7 @@ impl Jobs {
         let Some(stamp) = erased else {
             return Ok(vec![Value::Null; 2]);
         };
-        let unsearched = self.named.unsearched(stamp, deadline).await?;
+        let unsearched = self.named.unsearched(stamp, &erasures, deadline).await?;
         Ok(vec![
             Value::Int8(stamp.cast_signed()),
             serde_json::json!(unsearched).to_string().into(),

@@ -12,6 +12,7 @@ use crate::gateway::BranchGateways;
 use kernel_base::branch::{BRANCH, BRANCH_STAMP};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
+use kernel_base::owner;
 use kernel_base::transaction::DEFAULT_USER;
 use kernel_host::clock::wall_us;
 use kernel_host::resources::accounts::ConnectionPermit;
@@ -41,6 +42,9 @@ impl Logins {
         audit: &Rc<AuditLog>,
         branches: &Rc<BranchGateways>,
     ) -> Rc<Self> {
+        if let Ok(Some(user)) = nix::unistd::User::from_uid(nix::unistd::geteuid()) {
+            owner::install_unix_name(user.name);
+        }
         Rc::new(Self {
             cluster: Rc::clone(cluster),
             schema: Rc::clone(schema),
@@ -56,11 +60,16 @@ impl Logins {
     }
 
     /// Reads the newest catalogue, because another node may just have changed the database or the
-    /// role. While that is impossible, only the default database is reachable. A secure node then
-    /// admits only the certificate of `dbos`, because no statement can withdraw that login.
+    /// role. While that is impossible, only the default database is reachable, and only for a user
+    /// that this node knows. A secure node then admits only the certificate of `dbos`, because no
+    /// statement can withdraw that login.
     async fn refresh_for(&self, login: &Login) -> Result<()> {
-        let is_certain = !self.cluster.config.is_secure()
-            || login.method == Some(Method::Certificate) && login.user == DEFAULT_USER;
+        let is_secure = self.cluster.config.is_secure();
+        let is_certain = if is_secure {
+            login.method == Some(Method::Certificate) && login.user == DEFAULT_USER
+        } else {
+            owner::is_alias(&login.user) || self.schema.catalog().role(&login.user).is_some()
+        };
         if is_certain && login.database == DEFAULT_NAME {
             self.refresh_within(SETTINGS_WAIT).await;
             return Ok(());
@@ -69,7 +78,7 @@ impl Logins {
         if self.refresh_within(wait).await {
             return Ok(());
         } else if !is_certain {
-            return Err(cannot_check_logins());
+            return Err(cannot_check_logins(is_secure));
         }
         let message = format!("database \"{}\" cannot be looked up now", login.database);
         Err(Error::retry(sqlstate::CANNOT_CONNECT_NOW, message)
@@ -100,8 +109,7 @@ impl Logins {
 
     fn admit(&self, login: &Login) -> Result<Admission> {
         let (catalog, is_secure) = (self.schema.catalog(), self.cluster.config.is_secure());
-        let fallback = self.cluster.config.database_fallback && !is_secure;
-        let (database, warning) = find(&catalog, &login.database, fallback)?;
+        let database = find(&catalog, &login.database, is_secure)?;
         let role = catalog.admit(&login.user, database, is_secure)?;
         let mut context = Context {
             role_id: role.map_or(0, |role| role.meta.oid),
@@ -137,8 +145,7 @@ impl Logins {
         context.settings.extend(own.unwrap_or_default());
         // The owner of this database is a member of `pg_database_owner`.
         let catalog = catalog.scoped(&Arc::new(name_scope(&context)));
-        let mut warnings = Vec::from_iter(warning);
-        warnings.extend(apply_identity(&catalog, login, &mut context)?);
+        let mut warnings = apply_identity(&catalog, login, &mut context)?;
         if !catalog.is_superuser_role(catalog.role_of(&Actor::of(&context))) {
             context.put(IS_SUPERUSER, Some("off".into()));
         }
@@ -159,7 +166,7 @@ impl Logins {
     pub async fn password_of(self: Rc<Self>, user: String) -> Result<Result<String, &'static str>> {
         let wait = Duration::from_millis(self.cluster.config.leader_wait_ms);
         if !self.refresh_within(wait.min(PASSWORD_WAIT_MAX)).await {
-            return Err(cannot_check_logins());
+            return Err(cannot_check_logins(true));
         }
         Ok(match self.schema.catalog().role(&user) {
             None => Err("the role does not exist"),
@@ -211,10 +218,15 @@ fn take_branch(login: &mut Login, catalog: &Catalog) -> Result<Option<String>> {
     Ok(names.pop())
 }
 
-fn cannot_check_logins() -> Error {
-    Error::retry(sqlstate::CANNOT_CONNECT_NOW, "logins cannot be checked now").hint(
-        "a majority of the nodes must be alive; try again, or use the certificate of \"dbos\"",
-    )
+fn cannot_check_logins(is_secure: bool) -> Error {
+    let way_in = if is_secure {
+        "use the certificate of"
+    } else {
+        "connect as"
+    };
+    Error::retry(sqlstate::CANNOT_CONNECT_NOW, "logins cannot be checked now").hint(format!(
+        "a majority of the nodes must be alive; try again, or {way_in} \"dbos\""
+    ))
 }
 
 /// Leaves in `context` only a role and a session authorization that the user may take. As in
@@ -244,26 +256,17 @@ fn apply_identity(catalog: &Catalog, login: &Login, context: &mut Context) -> Re
     Ok(warnings)
 }
 
-/// The database that a name reaches, and a warning if that has another name.
-fn find<'a>(
-    catalog: &'a Catalog,
-    name: &str,
-    fallback: bool,
-) -> Result<(&'a Database, Option<Notice>)> {
-    let message = format!("database \"{name}\" does not exist");
-    match (catalog.database_entry(name), catalog.database(DEFAULT_NAME)) {
-        (Some(found), _) if !found.dropped => Ok((found, None)),
-        (None, Some(default)) if fallback => {
-            let message = format!("{message}; connected to \"{DEFAULT_NAME}\" instead");
-            let hint = format!("connect to \"{DEFAULT_NAME}\", or run CREATE DATABASE");
-            let warning = Notice {
-                hint: Some(hint),
-                ..Notice::warning(sqlstate::WARNING, message)
-            };
-            Ok((default, Some(warning)))
-        }
-        _ => Err(Error::new(sqlstate::INVALID_CATALOG_NAME, message)),
-    }
+/// The database that a name reaches.
+fn find<'a>(catalog: &'a Catalog, name: &str, is_secure: bool) -> Result<&'a Database> {
+    let found = match catalog.database_entry(name) {
+        None if !is_secure && owner::is_alias(name) => catalog.database(DEFAULT_NAME),
+        entry => entry.filter(|database| !database.dropped),
+    };
+    found.map(|database| &**database).ok_or_else(|| {
+        let message = format!("database \"{name}\" does not exist");
+        Error::new(sqlstate::INVALID_CATALOG_NAME, message)
+            .hint("connect to \"dbos\", which lists the databases in pg_database")
+    })
 }
 
 /// The warning for a new connection to a cluster whose restore is unfinished.

@@ -121,7 +121,7 @@ impl Cluster {
     pub fn txn_env(&self, context: Option<Arc<Context>>) -> TxnEnv {
         TxnEnv {
             wall_us: kernel_host::clock::wall_us(),
-            seed: rand::random(),
+            random: rand::random::<u64>().into(),
             partition: 0,
             partitions: self.placement.partitions(),
             budget: Budget::new(self.config.run_limit_steps)

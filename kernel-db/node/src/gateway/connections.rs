@@ -77,10 +77,15 @@ impl Connection {
         }
     }
 
-    fn terminate(&self) {
+    /// Ends all its statements, also those that run on a thread.
+    pub fn cancel_all(&self) {
         for flag in self.flags().iter().filter_map(|f| f.upgrade()) {
             flag.store(true, Ordering::Relaxed);
         }
+    }
+
+    fn terminate(&self) {
+        self.cancel_all();
         self.info.activity.terminate();
     }
 }
@@ -139,7 +144,7 @@ impl Connections {
     /// Releases the connection's advisory locks.
     pub fn unlock_all(&self, pid: i32) {
         if let Some(connection) = self.get(pid) {
-            connection.locks.clear();
+            connection.unlock_all();
         }
     }
 

@@ -11,7 +11,7 @@ use futures::future::LocalBoxFuture;
 
 use super::Gateway;
 use super::plans::CachedPlan;
-use super::snapshot::has_table_as;
+use super::snapshot::is_read_as_planned;
 use super::submit::{Txn, respond};
 use super::target::partition_in;
 use kernel_base::error::Result;
@@ -114,8 +114,8 @@ impl Gateway {
             return None;
         };
         let (pinned, then) = self.snapshots.cached(&name)?;
-        let is_as_planned =
-            has_table_as(&then, table) && self.snapshots.partitions_in(&then) == env.partitions;
+        let is_as_planned = is_read_as_planned(&then, plan, table)
+            && self.snapshots.partitions_in(&then) == env.partitions;
         is_as_planned.then_some((record, pinned))
     }
 }

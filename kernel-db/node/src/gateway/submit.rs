@@ -210,7 +210,8 @@ impl Gateway {
                 | Restart::Yielded
                 | Restart::SessionLock
                 | Restart::TableBusy
-                | Restart::SchemaLock,
+                | Restart::SchemaLock
+                | Restart::OtherPartitions,
             )
             | None => Err(error),
         }

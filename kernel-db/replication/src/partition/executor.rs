@@ -18,6 +18,7 @@ mod memory;
 mod promises;
 mod queueing;
 mod run;
+mod session_locks;
 mod shipped;
 mod staged;
 mod standing;
@@ -30,6 +31,7 @@ use bytes::Bytes;
 
 pub use in_place::InPlace;
 use promises::{FreshWait, SnapshotWait};
+use session_locks::SessionLocks;
 
 use super::batch::{Batch, Held, InFlight, Rests, Stamp};
 use super::change_log::ChangeLog;
@@ -87,6 +89,7 @@ pub struct Executor<S: StateStore> {
     staged_runs: Runs,
     locks: Locks,
     leases: Leases,
+    session_locks: SessionLocks,
     local: local::Local,
     queues: Queues,
     waits: Waits,
@@ -135,6 +138,7 @@ impl<S: StateStore> Executor<S> {
             false => &mut locks,
         };
         let leases = Leases::open(term, &**store, waiting, now.mono_us)?;
+        let session_locks = SessionLocks::open(config, &**store, &mut locks, now)?;
         let meta = store.meta();
         let tick_us = config.tick_ms * 1000;
         let limits = OverlayLimits {
@@ -172,6 +176,7 @@ impl<S: StateStore> Executor<S> {
             staged_runs: Runs::default(),
             locks,
             leases,
+            session_locks,
             local: local::Local::default(),
             queues: Queues::default(),
             waits: Waits::new(config.watched_bytes_max),

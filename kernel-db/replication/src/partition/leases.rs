@@ -32,7 +32,7 @@ const IDLE_US: u64 = 60_000_000;
 const COUNTER_BITS: u32 = 40;
 
 /// Leases of earlier leaders.
-const EARLIER: TxnId = id(0);
+pub(super) const EARLIER: TxnId = id(0);
 
 /// The youngest of all: who has to wait for it may, whatever locks he holds.
 const fn id(number: u64) -> TxnId {

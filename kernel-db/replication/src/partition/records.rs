@@ -23,6 +23,7 @@ const MEMBERS: u8 = 6;
 const HEARD: u8 = 7;
 const COPY_CURSOR: u8 = 8;
 const PARTNERS: u8 = 9;
+const SESSION_LOCKS: u8 = 10;
 /// Begins the keys of [`super::partners`].
 pub(super) const PARTNERS_PREFIX: &[u8] = &[0, 0, 0, RECORDS_TABLE_ID as u8, PARTNERS];
 
@@ -142,6 +143,11 @@ pub fn heard_key(txn: TxnId) -> Bytes {
 /// Where the longest read lease that there may be is kept, in microseconds: eight bytes, big-endian.
 pub fn lease_key() -> Bytes {
     of_kind(LEASES).into()
+}
+
+/// A row with this key says that sessions may hold advisory locks here.
+pub fn session_locks_key() -> Bytes {
+    of_kind(SESSION_LOCKS).into()
 }
 
 /// Where the version of the topology is kept that may change this group's members: eight bytes, big-endian.

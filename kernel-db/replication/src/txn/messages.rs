@@ -114,6 +114,18 @@ pub struct Lock {
     pub accepts_heads: bool,
     #[prost(message, optional, boxed, tag = "12")]
     pub kept: Option<Box<KeptLeases>>,
+    #[prost(enumeration = "SessionLock", tag = "13")]
+    pub session: i32,
+}
+
+/// Whether a request is for a session's advisory lock (`partition/executor/session_locks.rs`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum SessionLock {
+    No = 0,
+    New = 1,
+    /// The session has the lock from an earlier leader.
+    Reclaimed = 2,
 }
 
 /// The newest rows of a range, which is locked as far as it was read. Answer: `Rows`.
@@ -267,6 +279,12 @@ pub struct Stage {
     /// Those of `tables` in which the step must find nothing to do, ascending: else 2BP01.
     #[prost(uint32, repeated, tag = "6")]
     pub unchanged: Vec<u32>,
+    /// If there are any, the step stages these writes and looks for nothing.
+    #[prost(message, repeated, tag = "7")]
+    pub amendments: Vec<Write>,
+    /// Amendments were staged before, and the step must leave them as they are.
+    #[prost(bool, tag = "8")]
+    pub is_amended: bool,
 }
 
 /// Tells a participant the decision. Answer: `Done`, when it is durable there; `More`, when it is to be told again because of

@@ -7,6 +7,7 @@
 
 mod relock;
 mod savepoints;
+mod session_lock;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -173,6 +173,12 @@ impl Holds {
         given.inspect_err(|_| self.lost.set(true))
     }
 
+    /// Forgets in which epochs its locks were granted, so that another leader may grant them.
+    pub fn forget_epochs(&self) {
+        self.take_epochs();
+        self.lost.set(false);
+    }
+
     pub fn lose(&self) -> Error {
         self.lost.set(true);
         lost()

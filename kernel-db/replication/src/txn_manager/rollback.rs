@@ -37,6 +37,8 @@ const DECIDE_WITHIN: Duration = Duration::from_secs(1_800);
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
 /// Between two questions whether a partition has applied its prepare.
 const PAUSE: Duration = Duration::from_millis(5);
+/// The amendments of one step.
+const AMENDMENTS_AT_ONCE: usize = 128;
 
 pub struct Rollback {
     pub range: Span,
@@ -56,6 +58,8 @@ pub struct RollbackScope {
     pub unchanged: Vec<u32>,
     pub guards: Vec<Guard>,
     pub schema: Option<RollbackSchema>,
+    /// By group: the keys that get these values instead of their earlier ones.
+    pub amendments: BTreeMap<u32, Vec<Write>>,
 }
 
 /// A schema change that commits with the rows.
@@ -165,11 +169,24 @@ impl TxnManager {
                 two_phase(holds, &groups, plan, scope, self.deadline_ts(DECIDE_WITHIN));
             self.prepare_all(&mut commit).await?;
             let staged = groups.iter().map(|&group| async move {
+                let amendments = scope.and_then(|scope| scope.amendments.get(&group));
+                for some in amendments
+                    .iter()
+                    .flat_map(|all| all.chunks(AMENDMENTS_AT_ONCE))
+                {
+                    let step = Stage {
+                        txn,
+                        amendments: some.to_vec(),
+                        ..Stage::default()
+                    };
+                    self.stage(group, step, &|_| ()).await?;
+                }
                 for inserted in [false, true] {
                     let whole = Stage {
                         txn,
                         to_ts: plan.to_ts,
                         inserted,
+                        is_amended: amendments.is_some(),
                         ..Stage::default()
                     };
                     let first = match scope {

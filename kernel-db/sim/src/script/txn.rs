@@ -4,7 +4,7 @@
 //!
 //! | KIND | Then |
 //! |---|---|
-//! | `lock` | mode (`key-share`, `share`, `no-key`, `update`), counters or `FROM..TO`, `nowait`, `skip` or `yield`, `since`, `implicit`, `overtakes`, `table` |
+//! | `lock` | mode (`key-share`, `share`, `no-key`, `update`), counters or `FROM..TO`, `nowait`, `skip` or `yield`, `since`, `implicit`, `overtakes`, `table`; `advisory` as the key, `session`, `reclaimed` |
 //! | `read` | mode or `none`, the first counter and the one behind the last, `limit COUNT`, `reverse` |
 //! | `prepare` | `at GROUP` for the coordinator, and a part |
 //! | `commit` | `others GROUP,GROUP`, `session SESSION NUMBER`, and a part |
@@ -34,8 +34,8 @@ use kernel_base::transaction::RowLock;
 use kernel_replication::partition::{Store, Transaction, TxnEnv, decode_outcome, encode_outcome};
 use kernel_replication::txn::messages::{
     Answer, Blocker, Commit, Forget, Guard, Inspect, Interrupt, KeepAlive, Lock, LockMode, LookUp,
-    Part, Prepare, Read, Release, Resolve, Settle, Span, Stage, TxnId, WaitPolicy, Waiter,
-    Withdraw, Work, Write, user_table_of,
+    Part, Prepare, Read, Release, Resolve, SessionLock, Settle, Span, Stage, TxnId, WaitPolicy,
+    Waiter, Withdraw, Work, Write, user_table_of,
 };
 
 /// What a scenario has come to know.
@@ -158,6 +158,9 @@ impl<'a> Words<'a> {
                 "skip" => lock.set_wait(WaitPolicy::SkipLocked),
                 "yield" => lock.set_wait(WaitPolicy::Yield),
                 "implicit" => lock.requester.implicit = true,
+                "advisory" => lock.keys.push(kernel_base::locks::ADVISORY.into()),
+                "session" => lock.set_session(SessionLock::New),
+                "reclaimed" => lock.set_session(SessionLock::Reclaimed),
                 "overtakes" => lock.overtakes = true,
                 "table" => lock.tables.extend(user_table_of(&counter_key(0))),
                 "since" => lock.since = Some(self.known.snapshot_ts),

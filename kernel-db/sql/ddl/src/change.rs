@@ -5,14 +5,19 @@ use std::sync::Arc;
 use sqlparser::ast::Statement;
 
 use super::DdlStatement;
-use super::access::audit_access;
+use super::access::{audit_access, date_rights};
 use super::backfill_end::index_ready;
 use super::namespace::{follow_changes, report_temporary_schema};
-use super::tables::{check_no_personal_source, check_personal_tables, note_former_columns};
+use super::tables::{
+    check_no_personal_source, check_personal_tables, note_former_columns, note_schema_changes,
+    time_captures,
+};
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_base::transaction::{Store, TxnEnv};
 use kernel_sql_engine::catalog::{
-    Actor, Catalog, Dependencies, Dropped, IndexState, Key, NameScope, Object, Sequence, Table,
+    Actor, Catalog, Cause, Dependencies, Dropped, IndexState, Key, NameScope, Object, Sequence,
+    Table,
 };
 use kernel_sql_engine::exec::{self, Done, ExecCtx, NoStore, Notice, SystemTables, TxnState};
 use kernel_sql_engine::extensions::DdlPlan;
@@ -90,12 +95,18 @@ pub(super) fn run(
     let (tag, read) = Dependencies::record(&before, || {
         let tag = statement.apply(&mut change)?;
         if statement.has_consequences() {
+            // The texts that only follow a rename keep their meaning, so they come later.
+            date_rights(&mut change, &before, Cause::Statement);
             follow_changes(&mut change, &before)?;
             crate::types::follow_types(&mut change, &before)?;
             note_former_columns(&mut change, &before);
+        } else {
+            date_rights(&mut change, &before, Cause::Replacement);
         }
-        check_personal_tables(&change.catalog)?;
+        check_personal_tables(&change.catalog, tag == super::restore::TAG)?;
         check_no_personal_source(&change.catalog)?;
+        time_captures(&mut change, &before, &tag)?;
+        note_schema_changes(&mut change, &before)?;
         audit_access(&mut change, &before, &plan.text)?;
         report_temporary_schema(&mut change);
         Ok(tag)
@@ -250,6 +261,11 @@ impl Change<'_> {
         let mut actor = self.shared().as_owner_of(table).scope().actor.clone();
         actor.exempt = Some(table.meta.oid);
         self.execute_as(actor, sql)
+    }
+
+    /// True if all nodes read the format.
+    pub(super) fn may_write(&self, format: Format) -> bool {
+        format.is_writable(self.access.protocol)
     }
 
     pub(super) fn is_read_only(&self) -> bool {

@@ -90,7 +90,7 @@ fn checks_of_personal_columns(change: &Change<'_>, table: &Table) -> Result<Vec<
 }
 
 /// A column may have been NOT NULL before it was marked.
-fn allow_nulls(table: &mut Table, marks: &Personal) {
+pub(super) fn allow_nulls(table: &mut Table, marks: &Personal) {
     for number in &marks.columns {
         let position = table.position_of(*number);
         if let Some(at) = position.filter(|at| !table.primary_key.contains(at)) {

@@ -1,22 +1,20 @@
 //! Repeats erasures over a snapshot, which cannot be written, and returns what they would change.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use super::Change;
+use super::buffer::{Buffer, RowChange, without_reactions};
 use super::erase_restored::repeat_erasures;
-use super::schema::{Copies, copy_of, object_key};
+use super::schema::object_key;
 use kernel_base::error::Result;
-use kernel_base::transaction::{RowWrite, Scan, Slot, Store, TxnEnv};
+use kernel_base::transaction::{Store, TxnEnv};
 use kernel_sql_engine::catalog::{Catalog, Object, Table, oid};
 use kernel_sql_types::admin::{Erasure, MarkedTable};
 use kernel_sql_types::quote::qualified;
 
 /// What the snapshot must show from now on.
 pub struct Erased {
-    /// Rows and index entries. A deleted entry may not tell its slot.
-    pub rows: Vec<(Bytes, Option<Slot>, Option<Bytes>)>,
+    pub rows: Vec<RowChange>,
     /// The system group's rows of the tables whose constraints no longer hold.
     pub objects: Vec<(Bytes, Bytes)>,
 }
@@ -28,14 +26,8 @@ pub fn erase_in_snapshot(
     store: &mut dyn Store,
     env: &mut TxnEnv,
 ) -> Result<Erased> {
-    let mut catalog = then.clone();
-    for table in then.all_tables() {
-        let mut quiet = Table::clone(table);
-        (quiet.triggers, quiet.capture) = (Vec::new(), None);
-        catalog.install(quiet.into());
-    }
-    let writes = BTreeMap::new();
-    let mut buffer = Buffer { store, writes };
+    let catalog = without_reactions(then);
+    let mut buffer = Buffer::over(store);
     let mut erasures = erasures.to_vec();
     for Erasure { tables, .. } in &mut erasures {
         let earlier = tables
@@ -46,15 +38,8 @@ pub fn erase_in_snapshot(
     let mut changed = Change::apart(&catalog, &mut buffer, env, |change| {
         repeat_erasures(change, &erasures)
     })?;
-    let (mut rows, mut objects) = (Vec::new(), Vec::new());
-    let in_place: Copies = then.all_tables().map(|own| (own.id, own.id)).collect();
-    for (key, value) in buffer.writes {
-        let old = buffer.store.get(&key, None)?;
-        if old != value {
-            let placed = copy_of(then, &in_place, &key, value.as_deref().or(old.as_deref()))?;
-            rows.extend(placed.map(|(key, slot)| (key, slot, value)));
-        }
-    }
+    let rows = buffer.into_changes(then)?;
+    let mut objects = Vec::new();
     for oid in changed.take_changed() {
         let (Some(old), Some(new)) = (then.table_by_oid(oid), changed.table_by_oid(oid)) else {
             continue;
@@ -93,49 +78,4 @@ fn as_it_was(marked: &MarkedTable, then: &Catalog, now: &Catalog) -> Option<Mark
         subject: column(subject),
         columns: positions.map(column).collect(),
     })
-}
-
-/// Keeps writes in memory, and shows them over the rows of `store`.
-struct Buffer<'s> {
-    store: &'s mut dyn Store,
-    writes: BTreeMap<Bytes, Option<Bytes>>,
-}
-
-impl Store for Buffer<'_> {
-    fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        match self.writes.get(key) {
-            Some(value) => Ok(value.clone()),
-            None => self.store.get(key, slot),
-        }
-    }
-
-    fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
-        if scan.from >= scan.to {
-            return Ok(());
-        }
-        let range = Bytes::copy_from_slice(scan.from)..Bytes::copy_from_slice(scan.to);
-        let own = self.writes.range(range);
-        // Each deletion may hide one of the rows that the store returns.
-        let hidden = own.clone().filter(|(_, value)| value.is_none()).count();
-        let (limit, mut stored) = (scan.limit.saturating_add(hidden), Vec::new());
-        self.store.scan(Scan { limit, ..scan }, &mut stored)?;
-        let mut rows: BTreeMap<Bytes, Bytes> = stored.into_iter().collect();
-        for (key, value) in own {
-            match value {
-                Some(value) => rows.insert(key.clone(), value.clone()),
-                None => rows.remove(key),
-            };
-        }
-        match scan.reverse {
-            true => out.extend(rows.into_iter().rev().take(scan.limit)),
-            false => out.extend(rows.into_iter().take(scan.limit)),
-        }
-        Ok(())
-    }
-
-    fn write(&mut self, key: &[u8], _: Option<Slot>, write: RowWrite) -> Result<()> {
-        self.writes
-            .insert(Bytes::copy_from_slice(key), write.into_value());
-        Ok(())
-    }
 }

@@ -8,6 +8,7 @@ mod access;
 mod backfill_end;
 pub mod backup;
 mod branch;
+mod buffer;
 mod change;
 mod constants;
 mod dependents;

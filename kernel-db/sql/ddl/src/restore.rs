@@ -15,6 +15,7 @@ use kernel_sql_engine::catalog::{
 use kernel_sql_engine::prepare::Prepared;
 use kernel_sql_engine::schema::{Lock, Mode};
 use kernel_sql_types::admin::Erasure;
+use kernel_sql_types::settings::HELD_BEFORE;
 
 pub(super) const TAG: &str = "RESTORE";
 
@@ -90,7 +91,12 @@ impl DdlStatement for Finish {
                     Arc::make_mut(table).since = Some(change.next_version());
                 }
                 (Object::Database(database), _) if database.meta.oid == DEFAULT_DATABASE => {
-                    Arc::make_mut(database).layout = change.catalog.layout();
+                    let database = Arc::make_mut(database);
+                    database.layout = change.catalog.layout();
+                    let now_s = change.env.wall_us as f64 / 1e6;
+                    database
+                        .settings
+                        .insert(HELD_BEFORE.to_owned(), now_s.to_string());
                 }
                 (Object::Role(role), Some(own)) if role.meta.oid == BOOTSTRAP_ROLE => {
                     let role = Arc::make_mut(role);

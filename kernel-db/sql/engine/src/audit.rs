@@ -23,6 +23,9 @@ pub enum AuditEvent {
     TableDropped,
     /// A statement has turned the capture of a table off.
     CaptureStopped,
+    /// A statement has dropped a table with this personal column. `dbos forget` needs it for
+    /// snapshots and backups, so it does not expire.
+    MarkDropped,
     /// A backup has taken its snapshot.
     Backup,
     /// A directory holds a backup of this cluster. `dbos forget` needs it, so it does not expire.
@@ -43,6 +46,7 @@ impl AuditEvent {
             Self::AccessChanged => "access_changed",
             Self::TableDropped => "table_dropped",
             Self::CaptureStopped => "capture_stopped",
+            Self::MarkDropped => "mark_dropped",
             Self::Backup => "backup",
             Self::BackupDirectory => "backup_directory",
             Self::SnapshotCreated => "snapshot_created",
@@ -113,7 +117,8 @@ pub fn expire(before_us: i64, rows_max: u32) -> String {
     let (table, before) = ("pg_catalog.dbos_audit", time(before_us));
     format!(
         "DELETE FROM {table} WHERE (at, id) IN \
-         (SELECT at, id FROM {table} WHERE at < {before} AND event <> 'backup_directory' \
+         (SELECT at, id FROM {table} WHERE at < {before} \
+         AND event NOT IN ('backup_directory', 'mark_dropped') \
          ORDER BY at LIMIT {rows_max})"
     )
 }

@@ -1,12 +1,8 @@
 //! The extension `pgcrypto`: digests, HMAC and random bytes. `passwords.rs` has its `crypt`.
 
-use std::sync::LazyLock;
-
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Bytea, Int4, Text, Uuid};
 use kernel_sql_types::Value;
-use ring::hmac;
-use ring::rand::SystemRandom;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use crate::overload::{Overload, f};
@@ -103,26 +99,7 @@ fn random_bytes(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
             "Length not in range",
         ));
     };
-    secret_bytes(count as usize, context).map(Value::bytea)
-}
-
-/// A statement that runs again must get the same bytes, or it would need other locks each time.
-/// The transaction's seed is no secret, so the bytes are its HMAC under a key that comes from the
-/// operating system and never leaves this process.
-pub(crate) fn secret_bytes(count: usize, context: &mut FnCtx<'_>) -> Result<Vec<u8>> {
-    static KEY: LazyLock<Option<hmac::Key>> =
-        LazyLock::new(|| hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).ok());
-    let key = KEY
-        .as_ref()
-        .ok_or_else(|| Error::internal("could not generate a random number"))?;
-    let mut bytes = Vec::new();
-    while bytes.len() < count {
-        let nonce = [
-            context.next_random().to_le_bytes(),
-            context.wall_us.to_le_bytes(),
-        ];
-        bytes.extend_from_slice(hmac::sign(key, nonce.as_flattened()).as_ref());
-    }
-    bytes.truncate(count);
-    Ok(bytes)
+    let mut bytes = vec![0; count as usize];
+    context.fill_secret(&mut bytes)?;
+    Ok(Value::bytea(bytes))
 }

@@ -31,6 +31,7 @@ mod ordered_set;
 pub mod overload;
 pub mod passwords;
 mod polymorphic;
+mod random;
 pub mod records;
 pub mod regex;
 mod registry;
@@ -101,8 +102,7 @@ pub struct FnCtx<'a> {
     pub lease: Option<&'a mut Lease>,
     pub clock: &'a mut kernel_base::clock::Clock,
     pub budget: &'a mut kernel_base::transaction::Budget,
-    /// State of the random numbers; any value to start with.
-    pub seed: &'a mut u64,
+    pub random: &'a mut kernel_base::random::Random,
     /// `set_config` replaces it.
     pub context: &'a mut Option<Arc<Context>>,
     /// The innermost SECURITY DEFINER function that is running, as the engine defines it.
@@ -117,15 +117,6 @@ impl FnCtx<'_> {
     /// None for work that no connection has requested.
     pub fn context(&self) -> Option<&Context> {
         self.context.as_deref()
-    }
-
-    /// The next 64 random bits (splitmix64): fine for spreading, no secret.
-    pub fn next_random(&mut self) -> u64 {
-        *self.seed = self.seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut bits = *self.seed;
-        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        bits ^ (bits >> 31)
     }
 }
 

@@ -363,6 +363,6 @@ fn threshold_bucket(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 /// 53 random bits: every double of the form n / 2^53 in [0, 1).
 fn random(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     Ok(Value::Float8(
-        (context.next_random() >> 11) as f64 / (1_u64 << 53) as f64,
+        (context.random_bits()? >> 11) as f64 / (1_u64 << 53) as f64,
     ))
 }

@@ -28,10 +28,10 @@ pub const VERSION: &str = concat!(
 pub const WAIT_SECONDS_MAX: f64 = 1e9;
 const LINE_BYTES_MAX: usize = 1024;
 
-/// A random UUID of version 4. Its bits follow from the transaction's seed, so that a replay makes the same.
+/// A random UUID of version 4. Applications use these as tokens.
 pub(super) fn gen_random_uuid(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
-    let bits = u128::from(context.next_random()) << 64 | u128::from(context.next_random());
-    let mut bytes = bits.to_be_bytes();
+    let mut bytes = [0; 16];
+    context.fill_secret(&mut bytes)?;
     bytes[6] = bytes[6] & 0x0f | 0x40;
     bytes[8] = bytes[8] & 0x3f | 0x80;
     Ok(Value::Uuid(bytes))

@@ -109,6 +109,9 @@ pub fn resolve_operator(op: &BinaryOperator, left: DataType, right: DataType) ->
     let same = match (left, right) {
         (Unknown, Unknown) => None,
         (Unknown, known) | (known, Unknown) => Some([known; 2]),
+        (DataType::Bpchar, DataType::Varchar) | (DataType::Varchar, DataType::Bpchar) => {
+            Some([DataType::Bpchar; 2])
+        }
         _ if matches!(&*symbol, "<<" | ">>") => None,
         _ => (left.is_number() && right.is_number()).then(|| [wider(left, right); 2]),
     };

@@ -74,7 +74,8 @@ pub(crate) fn gen_salt(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value>
         return Err(refusal("Incorrect number of rounds"));
     }
     check_cost(cost)?;
-    let salt = crate::crypto::secret_bytes(SALT_BYTES, context)?;
+    let mut salt = [0; SALT_BYTES];
+    context.fill_secret(&mut salt)?;
     Ok(Value::from(salt_text(cost, &salt)))
 }
 

@@ -65,7 +65,18 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("~<=~", &[Text, Text], Bool, |a, _| Ok(Value::Bool(a[0].as_str() <= a[1].as_str()))),
     f("~>=~", &[Text, Text], Bool, |a, _| Ok(Value::Bool(a[0].as_str() >= a[1].as_str()))),
     f("~>~", &[Text, Text], Bool, |a, _| Ok(Value::Bool(a[0].as_str() > a[1].as_str()))),
+    f("~<~", &[Bpchar, Bpchar], Bool, |a, _| Ok(Value::Bool(unpadded(&a[0]) < unpadded(&a[1])))),
+    f("~<=~", &[Bpchar, Bpchar], Bool, |a, _| Ok(Value::Bool(unpadded(&a[0]) <= unpadded(&a[1])))),
+    f("~>=~", &[Bpchar, Bpchar], Bool, |a, _| Ok(Value::Bool(unpadded(&a[0]) >= unpadded(&a[1])))),
+    f("~>~", &[Bpchar, Bpchar], Bool, |a, _| Ok(Value::Bool(unpadded(&a[0]) > unpadded(&a[1])))),
 ];
+
+fn unpadded(value: &Value) -> Option<&str> {
+    match value {
+        Value::Text(text) | Value::Bpchar(text) => Some(text.trim_end_matches(' ')),
+        _ => None,
+    }
+}
 
 fn length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args {

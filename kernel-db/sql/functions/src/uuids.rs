@@ -41,7 +41,7 @@ fn with_version(mut bytes: [u8; 16], version: u8) -> Value {
 fn from_time(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     let ticks = TICKS_BEFORE_1970.wrapping_add_signed(context.wall_us.wrapping_mul(10));
     let time = ticks << 32 | (ticks >> 32 & 0xffff) << 16 | ticks >> 48;
-    let bits = u128::from(time) << 64 | u128::from(context.next_random() | MULTICAST);
+    let bits = u128::from(time) << 64 | u128::from(context.random_bits()? | MULTICAST);
     Ok(with_version(bits.to_be_bytes(), 1))
 }
 

@@ -69,7 +69,7 @@ impl Database {
         let (partition, partitions) = self.partition;
         TxnEnv {
             wall_us: self.wall_us,
-            seed: self.seed,
+            random: self.seed.into(),
             partition,
             partitions,
             budget: Budget::new(self.steps_max),

@@ -47,6 +47,7 @@ impl Database {
         let ids: Range<u32> = decode(&self.in_system_group(&SchemaWork::ReserveIds(0))?)?;
         let mut access = SchemaAccess::single_user(ids.start);
         (access.is_alone, access.history_s) = (true, self.history_s);
+        access.protocol = u32::MAX;
         let (mut env, mark) = (self.env(), self.rows.savepoint());
         env.context = self.context.clone().or(env.context);
         let run = Run {
@@ -63,7 +64,9 @@ impl Database {
         });
         self.in_system_group(&SchemaWork::ReserveIds(access.ids.start - ids.start))?;
         let (done, schema) = outcome.inspect_err(|_| self.rows.rollback_to(mark))?;
-        if let Some(schema) = schema {
+        if let Some(mut schema) = schema {
+            // A single database has no past.
+            schema.start_rights(None);
             self.commit_schema(&schema)?;
         }
         Ok(done)

@@ -10,7 +10,7 @@ use kernel_sql::functions::*;
 use kernel_sql::text::{from_text, to_text};
 use kernel_sql::{DataType, Value};
 
-fn context(seed: &mut u64) -> FnCtx<'_> {
+fn context(random: &mut kernel_base::random::Random) -> FnCtx<'_> {
     static CATALOG: std::sync::LazyLock<Catalog> = std::sync::LazyLock::new(Catalog::default);
     FnCtx {
         catalog: &*CATALOG,
@@ -18,7 +18,7 @@ fn context(seed: &mut u64) -> FnCtx<'_> {
         wall_us: 1_000_000,
         is_nested: false,
         takes_locks: false,
-        seed,
+        random,
         wait: None,
         lease: None,
         clock: Box::leak(Box::default()),
@@ -30,7 +30,7 @@ fn context(seed: &mut u64) -> FnCtx<'_> {
 
 /// An argument written as text; an `Unknown` one stays a literal.
 fn call(function: &Function, args: &[(&str, DataType)]) -> Result<Option<String>> {
-    let mut seed = 7;
+    let mut random = 7.into();
     let mut values = Vec::new();
     for ((text, data_type), to) in args.iter().zip(&function.args) {
         let value = if *text == "NULL" {
@@ -40,7 +40,7 @@ fn call(function: &Function, args: &[(&str, DataType)]) -> Result<Option<String>
         };
         values.push(cast(&value, *to, CastContext::Explicit)?);
     }
-    let result = function.call(&values, &mut context(&mut seed))?;
+    let result = function.call(&values, &mut context(&mut random))?;
     let right_type = result.data_type() == function.ret
         || matches!(function.ret, Varchar | Name) && result.data_type() == Text;
     assert!(
@@ -451,4 +451,32 @@ fn surroundings() {
     let random: f64 = shown("random", &[]).parse().unwrap();
     assert!((0.0..1.0).contains(&random));
     assert!(shown("version", &[]).starts_with("PostgreSQL 15.0 (DBOS kernel-db "));
+}
+
+#[test]
+fn random_values_depend_on_a_key_that_a_record_can_store() {
+    use kernel_base::random::Random;
+
+    for name in ["gen_random_uuid", "random"] {
+        let function = resolve_function(name, &[]).unwrap();
+        let draw = |random: &mut Random| {
+            [(); 2].map(|()| to_text(&function.call(&[], &mut context(random)).unwrap()).unwrap())
+        };
+        let plain = draw(&mut 7.into());
+        assert_ne!(plain[0], plain[1]);
+        assert_eq!(plain, draw(&mut 7.into()), "a repeated statement");
+
+        let mut recording = Random::from(7);
+        recording.record();
+        let recorded = draw(&mut recording);
+        let key = recording.take_key();
+        assert_eq!(recorded, draw(&mut Random::replaying(7, key)));
+
+        // Anyone can compute these from one value.
+        let from_seed = draw(&mut Random::replaying(7, None));
+        assert!(plain != from_seed && recorded != from_seed && plain != recorded);
+        if name == "gen_random_uuid" {
+            assert_eq!(from_seed[0], "63cbe1e4-5932-4dd7-844c-3cd7f43c661c");
+        }
+    }
 }

@@ -146,7 +146,7 @@ impl Values {
                 Some((extent, _)) => {
                     if adopted.replace(extent.segment) != Some(extent.segment) {
                         // Under memory durability, the log may not have synced these bytes yet.
-                        self.files.note_written(extent.segment);
+                        self.files.note_written(extent.segment)?;
                     }
                     *piece = Piece::Extent(extent);
                 }

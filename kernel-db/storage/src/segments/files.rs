@@ -4,9 +4,9 @@
 //! position in the file. Otherwise so many ranges follow, each an offset and a length, and then
 //! their bytes without gaps. The references carry the checksums.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufWriter, ErrorKind, IoSlice, Write as _};
+use std::io::{self, BufWriter, ErrorKind, IoSlice, Seek as _, SeekFrom, Write as _};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -41,7 +41,9 @@ pub struct DiskSegments {
 struct State {
     sizes: BTreeMap<u64, u64>,
     open: HashMap<u64, Arc<Reader>>,
-    unsynced: BTreeSet<u64>,
+    /// Each stays open from its write to its sync. Linux may not report a failed write-back to a
+    /// descriptor that was opened later.
+    unsynced: BTreeMap<u64, Arc<File>>,
     has_new_names: bool,
 }
 
@@ -144,19 +146,31 @@ impl DiskSegments {
     }
 
     /// The next sync covers the segment, which another directory has written.
-    pub(crate) fn note_written(&self, segment: u64) {
-        self.state().unsynced.insert(segment);
+    pub(crate) fn note_written(&self, segment: u64) -> Result<()> {
+        self.write(segment, |_| Ok(()))
+    }
+
+    /// Runs `write` on the descriptor that the next sync uses.
+    fn write<T>(&self, segment: u64, write: impl FnOnce(&File) -> io::Result<T>) -> Result<T> {
+        let path = self.file(segment);
+        let failed = |error| io_error("write", &path, &error);
+        let open = self.state().unsynced.get(&segment).cloned();
+        let file = match open {
+            Some(file) => file,
+            None => Arc::new(OpenOptions::new().write(true).open(&path).map_err(failed)?),
+        };
+        let result = write(&file).map_err(failed)?;
+        // A sync may have taken the descriptor during the write.
+        self.state().unsynced.entry(segment).or_insert(file);
+        Ok(result)
     }
 
     /// Writes bytes of a segment again, so that the next sync covers them even after a failed one.
     pub(crate) fn rewrite(&self, extent: Extent, bytes: &[u8]) -> Result<()> {
-        let path = self.file(extent.segment);
-        let file = OpenOptions::new().write(true).open(&path);
-        let written = file.and_then(|file| file.write_all_at(bytes, extent.offset));
-        written.map_err(|error| io_error("write", &path, &error))?;
-        let mut state = self.state();
-        state.unsynced.insert(extent.segment);
-        state.has_new_names = true;
+        self.write(extent.segment, |file| {
+            file.write_all_at(bytes, extent.offset)
+        })?;
+        self.state().has_new_names = true;
         Ok(())
     }
 
@@ -183,16 +197,11 @@ impl DiskSegments {
         drop(state);
         if unsynced.len() > 1 {
             // The disk then works on all files at once, and the syncs share one journal commit.
-            unsynced
-                .iter()
-                .for_each(|segment| self.start_sync(*segment));
+            unsynced.values().for_each(|file| start_writeback(file));
         }
-        for path in unsynced.into_iter().map(|segment| self.file(segment)) {
-            match File::open(&path).and_then(|file| file.sync_data()) {
-                // It was removed meanwhile.
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                synced => synced.map_err(|error| io_error("sync", &path, &error))?,
-            }
+        for (segment, file) in unsynced {
+            let synced = file.sync_data();
+            synced.map_err(|error| io_error("sync", &self.file(segment), &error))?;
         }
         if has_new_names {
             sync_dir(&self.dir)?;
@@ -205,7 +214,7 @@ impl DiskSegments {
         for (segment, _) in self.sizes() {
             let from = self.file(segment);
             let link = to.join(from.file_name().unwrap_or_default());
-            let copy = |_| fs::copy(&from, &link).map(drop);
+            let copy = |_| copy_durably(&from, &link);
             (fs::hard_link(&from, &link).or_else(copy)).map_err(|e| io_error("link", &from, &e))?;
         }
         sync_dir(to)
@@ -260,6 +269,8 @@ impl DiskSegments {
         fs::rename(&new, &own).map_err(|e| io_error("rename", &new, &e))?;
         state.sizes.insert(segment, size.len());
         state.open.remove(&segment);
+        // The replacement is synced, and a later write must not reach the old file.
+        state.unsynced.remove(&segment);
         state.has_new_names = true;
         Ok(())
     }
@@ -271,6 +282,18 @@ impl DiskSegments {
     fn unfinished(&self, segment: u64) -> PathBuf {
         self.file(segment).with_extension(UNFINISHED)
     }
+}
+
+fn copy_durably(from: &Path, to: &Path) -> io::Result<()> {
+    let mut copy = File::create(to)?;
+    io::copy(&mut File::open(from)?, &mut copy)?;
+    copy.sync_all()
+}
+
+#[allow(unsafe_code, reason = "no dependency wraps sync_file_range")]
+fn start_writeback(file: &File) {
+    // SAFETY: the descriptor is open, and the call touches no memory of this process.
+    unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
 impl SegmentFiles for DiskSegments {
@@ -288,10 +311,8 @@ impl SegmentFiles for DiskSegments {
     }
 
     fn append(&self, segment: u64, pieces: &[Bytes]) -> Result<Vec<Extent>> {
-        let path = self.file(segment);
-        let write = || -> io::Result<u64> {
-            let mut file = OpenOptions::new().append(true).open(&path)?;
-            let start = file.metadata()?.len();
+        let write = |mut file: &File| -> io::Result<u64> {
+            let start = file.seek(SeekFrom::End(0))?;
             let mut slices: Vec<_> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
             let mut rest = &mut slices[..];
             while !rest.is_empty() {
@@ -300,7 +321,7 @@ impl SegmentFiles for DiskSegments {
             }
             Ok(start)
         };
-        let mut end = write().map_err(|error| io_error("write", &path, &error))?;
+        let mut end = self.write(segment, write)?;
         let place = |piece: &Bytes| {
             let (offset, length) = (end, piece.len() as u64);
             end += length;
@@ -311,17 +332,14 @@ impl SegmentFiles for DiskSegments {
             }
         };
         let extents = pieces.iter().map(place).collect();
-        let mut state = self.state();
-        state.sizes.insert(segment, end);
-        state.unsynced.insert(segment);
+        self.state().sizes.insert(segment, end);
         Ok(extents)
     }
 
-    #[allow(unsafe_code, reason = "no dependency wraps sync_file_range")]
     fn start_sync(&self, segment: u64) {
-        if let Ok(file) = File::open(self.file(segment)) {
-            // SAFETY: the descriptor is open, and the call touches no memory of this process.
-            unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+        let file = self.state().unsynced.get(&segment).cloned();
+        if let Some(file) = file {
+            start_writeback(&file);
         }
     }
 
@@ -350,11 +368,11 @@ impl SegmentFiles for DiskSegments {
         remove_file(&self.file(segment))?;
         let mut state = self.state();
         state.sizes.remove(&segment);
-        state.unsynced.remove(&segment);
+        let unsynced = state.unsynced.remove(&segment);
         state.has_new_names = true;
         let open = state.open.remove(&segment);
         drop(state);
-        drop(open);
+        drop((open, unsynced));
         Ok(())
     }
 

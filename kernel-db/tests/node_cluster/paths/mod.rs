@@ -129,7 +129,8 @@ impl Schema<'_> {
         let events = format!(
             "SELECT count(*) || ' ' || md5(string_agg(line, ';' ORDER BY line))
              FROM (SELECT concat_ws(' ', kind, key, old_row, new_row) AS line
-                   FROM dbos.provenance_events WHERE table_name = '{}.item') AS events",
+                   FROM dbos.provenance_events WHERE table_name = '{}.item'
+                     AND kind IN ('insert', 'update', 'delete', 'truncate', 'read')) AS events",
             self.name
         );
         lines.push(format!("events {}", query(&self.lab.admin, &events).await));

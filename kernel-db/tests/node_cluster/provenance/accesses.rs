@@ -43,12 +43,11 @@ async fn the_index_finds_what_the_events_hold_as_the_journal_grows() {
     // Another role uses the same index, and sees only the events of its tables.
     query(&client, "CREATE ROLE guest; SET ROLE guest").await;
     assert_eq!(query(&client, &accesses(row)).await, "");
-    query(
-        &client,
-        "RESET ROLE; GRANT SELECT ON t TO guest; SET ROLE guest",
-    )
-    .await;
-    assert_eq!(query(&client, &accesses(row)).await, expected);
+    query(&client, "RESET ROLE; GRANT SELECT ON t TO guest").await;
+    query(&client, "INSERT INTO t VALUES (7, 'again')").await;
+    query(&client, "SET ROLE guest").await;
+    let later = r#"write row:public.t:{"k": 7}"#;
+    assert_eq!(query(&client, &accesses(row)).await, later);
 }
 
 #[tokio::test]

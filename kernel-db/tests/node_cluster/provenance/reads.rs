@@ -66,7 +66,8 @@ async fn a_role_sees_only_the_events_of_tables_that_it_may_read_whole() {
     let ann = connect_as(&cluster, 1, "ann").await;
     for (change, visible) in [
         ("GRANT INSERT ON t TO ann", "0"),
-        ("GRANT SELECT ON t TO ann", "1"),
+        ("GRANT SELECT ON t TO ann", "0"),
+        ("UPDATE t SET v = 'b'", "1"),
         ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "0"),
     ] {
         query(&admin, change).await;
@@ -91,5 +92,8 @@ async fn a_role_sees_only_the_events_of_tables_that_it_may_read_whole() {
     let audited = "SELECT count(*) FROM dbos_audit WHERE detail LIKE '%RESET (dbos.provenance)' \
                    AND event = 'access_changed'";
     assert_eq!(query(&admin, audited).await, "1");
-    assert_eq!(query(&admin, &listing("kind", "true")).await, "insert");
+    assert_eq!(
+        query(&admin, &listing("kind", "true")).await,
+        "insert; update"
+    );
 }

@@ -228,8 +228,13 @@ async fn a_period_runs_in_a_sandbox_with_the_writes_of_other_transactions() {
     query(&client, "UPDATE t SET v = 'hidden' WHERE k = 3").await;
     recorded(&client, "SELECT peek(3)").await;
     let found = query(&client, &period("")).await;
-    let unseen = "unreproduced public.peek v>v; note a write to public.t was left out";
-    assert!(found.contains(unseen), "{found}");
+    for unseen in [
+        "unreproduced public.peek v>v",
+        "note a change of public.t (alter) was left out",
+        "note a write to public.t was left out",
+    ] {
+        assert!(found.contains(unseen), "{found}");
+    }
     let old = "SELECT * FROM dbos_replay_period('2001-01-01', now(), '')";
     assert_eq!(state(&client, old).await, "72000");
 }

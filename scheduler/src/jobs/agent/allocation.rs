@@ -47,6 +47,7 @@ impl Allocation {
         order: &Order,
         start: &mut Start,
     ) -> io::Result<Option<Member>> {
+        start.has_ranks = self.key.is_some() || start.variables.contains_key("SLURM_JOB_ID");
         if let Some(ids) = order.slurm_id.zip(order.slurm_task_id()) {
             self.add_variables(order, ids, start);
             if !self.is_sandboxed {

@@ -15,7 +15,7 @@ use super::output::Log;
 use super::sandbox::{Access, Endpoint, Identity};
 use crate::runner::{Cause, Ended};
 
-/// The branch lasts so much longer than the task's time limit.
+/// The branch lasts so much longer than the task's time limit. That of a review does not expire.
 const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 const HAS_READS: &str = "SELECT sched.has_reads($1, sched.proof($1), $2, $3)";
 const RECORD_INPUTS: &str = "SELECT sched.record_inputs($1, $2, $3, $4, $5::text::jsonb)";
@@ -54,10 +54,8 @@ impl Atomic {
             id.task_index,
             id.attempt
         );
-        let (trunk, lifetime) = (
-            Endpoint::open(&identity)?,
-            LIFETIME + time_limit.unwrap_or_default(),
-        );
+        let trunk = Endpoint::open(&identity)?;
+        let lifetime = (!is_reviewed).then(|| LIFETIME + time_limit.unwrap_or_default());
         let branch = PrivateBranch::create(session(context, &trunk)?, &prefix, lifetime).await?;
         identity.branch = Some(branch.name.clone());
         Ok(Self {

@@ -341,6 +341,9 @@ async fn supervise(
     };
     let (ended, ()) = tokio::join!(process, output);
     context.runners.put_back(runner);
+    if let Some(text) = member.as_ref().and_then(Member::messages) {
+        text.lines().for_each(|line| log.notice(line));
+    }
     // Only MPI gives a reason for an exit code.
     if let (Cause::Exit, Some(reason)) = (ended.cause, &ended.detail) {
         log.notice(reason);

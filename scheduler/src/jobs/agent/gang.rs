@@ -8,10 +8,11 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use tokio::io::BufReader;
+use tokio::io::{AsyncRead, AsyncReadExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::allocation::variable;
@@ -20,12 +21,13 @@ use super::order::{AttemptId, Order};
 use crate::jobs::variables::PARALLEL_NAMES;
 use crate::runner::{Output, Start};
 use crate::steps::pmi::{Abort, EXIT_WAIT, GREETING_TIMEOUT, Pmi};
-use crate::steps::pmix::{self, Handshake, Machines};
+use crate::steps::pmix::{self, Handshake, Machines, Scratch};
 
 const POLL: Duration = Duration::from_millis(20);
 /// How often ranks that wait make the worker look for a member that has ended.
 const MEMBERS_POLL: Duration = Duration::from_secs(1);
 const CONNECTIONS_MAX: usize = 16;
+const MESSAGE_BYTES_MAX: usize = 16 << 10;
 const PORT: &str = "SELECT pmi_port FROM sched.running \
     WHERE pool = $1 AND job_id = $2 AND task_index = 0 AND attempt = $3";
 const MEMBERS: &str = "SELECT count(*) AS members FROM sched.running \
@@ -37,6 +39,9 @@ pub struct Member {
     first_host: String,
     listener: TcpListener,
     pub pmi: Pmi,
+    /// What the ranks have printed through the PMIx server.
+    messages: Mutex<Vec<u8>>,
+    _scratch: Option<Scratch>,
 }
 
 fn machines(peers: &[&str], is_sandboxed: bool) -> Machines {
@@ -64,7 +69,7 @@ impl Member {
             .first()
             .and_then(|peer| peer.rsplit_once(':'))
             .unwrap_or_default();
-        let mut listener = TcpListener::bind((
+        let mut listener = dbos_client::listener::bind((
             if id.task_index == 0 {
                 host
             } else {
@@ -75,7 +80,7 @@ impl Member {
         .await;
         if listener.is_err() {
             // The address is not this machine's own, as behind NAT. A gang without MPI runs all the same.
-            listener = TcpListener::bind(("127.0.0.1", 0)).await;
+            listener = dbos_client::listener::bind(("127.0.0.1", 0)).await;
         }
         let listener = listener?;
         let address = listener.local_addr()?;
@@ -88,6 +93,15 @@ impl Member {
             });
         }
         let pmi = Pmi::new(&key, address, machines(&peers, is_sandboxed), is_sandboxed);
+        // A gang without MPI runs also where the directory cannot be made.
+        let uid = start.account.as_ref().map(|account| account.uid);
+        let scratch = pmi.pmix.scratch();
+        let scratch = scratch.and_then(|path| Scratch::hold(path, uid).ok());
+        for (name, value) in scratch.iter().flat_map(Scratch::variables) {
+            if variable(start, name)?.is_none() {
+                start.variables.insert(name.into(), value);
+            }
+        }
         // A single rank may run alone.
         if peers.len() > 1 {
             let variables = pmi.pmix.variables(id.task_index as usize);
@@ -113,7 +127,25 @@ impl Member {
             first_host: host.into(),
             listener,
             pmi,
+            messages: Mutex::default(),
+            _scratch: scratch,
         })
+    }
+
+    /// The errors of Open MPI 5, whose ranks do not print them themselves.
+    pub fn messages(&self) -> Option<String> {
+        let messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = String::from_utf8_lossy(messages.trim_ascii());
+        (!text.is_empty()).then(|| text.into())
+    }
+
+    async fn collect_messages(&self, mut source: impl AsyncRead + Unpin) {
+        let mut chunk = Vec::new();
+        while let Ok(1..) = source.read_buf(&mut chunk).await {
+            let mut messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
+            messages.append(&mut chunk);
+            messages.truncate(MESSAGE_BYTES_MAX);
+        }
     }
 
     /// `task` is what the member runs.
@@ -147,6 +179,7 @@ impl Member {
             stdin: None,
             input: Some(job),
             stdout: None,
+            stderr: None,
             time_limit: None,
             ..task.health_check(command)
         };
@@ -158,6 +191,7 @@ impl Member {
                 let announced = async {
                     if let Some(pipes) = &mut runner.pipes {
                         pmix.read_announcement(&mut pipes.stdout).await;
+                        self.collect_messages(&mut pipes.stderr).await;
                     }
                     std::future::pending::<Infallible>().await
                 };

@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dbos_client::{Error, Result};
+use dbos_client::{Class, Error, Result};
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -152,12 +152,19 @@ async fn serve(
     Ok(finished)
 }
 
+/// True if the database has responded with an error that waiting does not cure.
+fn is_refusal(error: &Error) -> bool {
+    error.class() == Class::Request
+        || error.sqlstate() == Some(sqlstate::CONFIGURATION_LIMIT_EXCEEDED)
+}
+
 fn log_once(options: &Options, last_problem: &mut String, error: &Error) {
     let problem = match error.sqlstate() {
         Some(NOT_THERE) => "the pool has declared this worker lost: its tasks run again".into(),
         _ if is_not_installed(error) => {
             format!("no jobs run until `dbos up` or `dbos install`: {error}")
         }
+        _ if is_refusal(error) => format!("the job scheduler refuses this worker's sync: {error}"),
         _ => format!("cannot reach the job scheduler, and keeps trying: {error}"),
     };
     if *last_problem != problem {

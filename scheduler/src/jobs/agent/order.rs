@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ReplicaDefaults;
 use super::health::Check;
 use super::owner::Owner;
-use crate::jobs::spec::NAMED_DIRECTORY;
+use crate::jobs::spec::{NAMED_DIRECTORY, SCRATCH_DIRECTORY};
 use crate::jobs::variables::{self as names, SlurmTask, StoredIds};
 use crate::jobs::{slurm, spec::Controls};
 use crate::runner::{Account, Amendments, Grants, ScriptMode, Start, TaskSignal};
@@ -193,6 +193,7 @@ impl Order {
         let output_links = self.output_links([&launch.stdout, &launch.stderr], &variables);
         variables.extend(own.into_iter().map(|(name, value)| (name.into(), value)));
         variables.remove(NAMED_DIRECTORY);
+        variables.remove(SCRATCH_DIRECTORY);
         let limits = launch.controls.limits();
         let input = launch.controls.stdin_base64;
         let input = input.map(|text| BASE64_STANDARD.decode(text));

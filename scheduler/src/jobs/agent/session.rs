@@ -14,7 +14,7 @@ use super::login::{self, Logins};
 use super::order::{AttemptId, Order};
 use super::order_watch::OrderWatch;
 use super::quiet::Quiet;
-use super::{Mode, Options, log_once};
+use super::{Mode, Options, is_refusal, log_once};
 use crate::NOT_THERE;
 use crate::jobs::Jobs;
 use crate::runner::{Amendments, Cause, Deadline, Ended};
@@ -167,9 +167,21 @@ impl<'a> Session<'a> {
                     if error.sqlstate() == Some(NOT_THERE) {
                         return;
                     }
+                    if is_refusal(&error) {
+                        self.note_refusal(&error).await;
+                    }
                     sleep(RETRY_PAUSE).await;
                 }
             }
+        }
+    }
+
+    /// Makes `dbos.problems` show an error that has failed a whole sync.
+    async fn note_refusal(&self, error: &Error) {
+        let sql = "SELECT sched.note_error($1, $2, $3)";
+        let params: Params<'_> = &[&self.worker_id, &error.message()];
+        if let Err(error) = self.context.jobs.execute_alone(sql, params).await {
+            tracing::debug!(%error, "cannot record the error of a sync");
         }
     }
 

@@ -9,6 +9,7 @@
 mod array;
 mod controls;
 mod graph;
+mod password;
 mod rules;
 pub mod sbatch;
 mod script;
@@ -29,8 +30,9 @@ pub use submission::{Submission, directory, no_command, read_text, with_user};
 const BYTES_MAX: u64 = 4 << 20;
 /// An entry of `env` that says that the user has named `cwd`. The worker removes it.
 pub(crate) const NAMED_DIRECTORY: &str = "DBOS_TASK_CWD";
-/// An entry of `env` that stands for the key `serializable`. It is never submitted.
-const SERIALIZABLE: &str = "serializable=";
+/// An entry of `env` that a migration has given to stored schedules and services. A sandbox that
+/// lacks their directory runs them in its writable `/tmp`. The worker removes it.
+pub(crate) const SCRATCH_DIRECTORY: &str = "DBOS_TASK_SCRATCH";
 
 /// A job. It has one task, unless one of `array`, `gang` and `tasks` is set.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -103,6 +105,18 @@ pub struct TaskSpec {
     pub sandbox: Option<Grants>,
     /// Keeps the task's effects from the trunk. It implies the sandbox.
     pub isolation: Option<Isolation>,
+    /// It makes the task atomic. The default is serializable, and for a review snapshot.
+    pub isolation_level: Option<IsolationLevel>,
+}
+
+/// What the merge of an atomic task compares with the trunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum IsolationLevel {
+    /// Everything that the task has read or written.
+    Serializable,
+    /// What it has written. Its reads count only if it has taken a lock.
+    Snapshot,
 }
 
 /// The branch in which a task runs.
@@ -233,21 +247,13 @@ impl TaskSpec {
         self.set_variable(NAMED_DIRECTORY, "named");
     }
 
-    /// Makes the task atomic. Its merge then also conflicts if something that it has read has changed.
-    pub fn make_serializable(&mut self) {
-        self.isolation.get_or_insert(Isolation::Atomic);
-        self.set_variable(SERIALIZABLE, "");
-    }
-
     fn fields(&self) -> Map<String, Value> {
         let time_limit_s = self.time_limit.map(|limit| limit.as_secs_f64());
-        let mut env = self.env.clone();
-        let serializable = env.remove(SERIALIZABLE).map(|_| true);
         present([
             ("command", unless_empty(json!(self.command))),
             ("script", json!(self.script)),
             ("cwd", json!(self.cwd)),
-            ("env", unless_empty(json!(env))),
+            ("env", unless_empty(json!(self.env))),
             ("stdout", json!(self.stdout)),
             ("stderr", json!(self.stderr)),
             ("cpus", json!(self.cpus)),
@@ -259,7 +265,7 @@ impl TaskSpec {
             ("requeue", json!(self.requeue)),
             ("umask", json!(self.umask)),
             ("sandbox", json!(self.sandbox)),
-            ("serializable", json!(serializable)),
+            ("isolation", json!(self.isolation_level)),
             match &self.isolation {
                 None => ("atomic", Value::Null),
                 Some(Isolation::Atomic) => ("atomic", json!(true)),
@@ -289,6 +295,7 @@ impl TaskSpec {
             umask: self.umask.or(defaults.umask),
             sandbox: self.sandbox.or(defaults.sandbox),
             isolation: self.isolation.or(defaults.isolation),
+            isolation_level: self.isolation_level.or(defaults.isolation_level),
         }
     }
 

@@ -147,7 +147,11 @@ fn environment() -> BTreeMap<String, String> {
             (Some(name), _) if is_task && sbatch::is_slurm_variable(name) => {}
             (Some(name), _)
                 if is_member && PARALLEL_NAMES.contains(&name)
-                    || is_task && crate::steps::is_rank_variable(name.as_bytes()) => {}
+                    || is_task
+                        && crate::steps::is_rank_variable(
+                            name.as_bytes(),
+                            value.as_encoded_bytes(),
+                        ) => {}
             (Some(name @ attribution::VARIABLE), Some(value)) => {
                 let others = attribution::without_job(value);
                 variables.extend(others.map(|others| (name.to_owned(), others)));

@@ -16,7 +16,7 @@ impl JobSpec {
         jobs.submit(&self.to_json()).await.map_err(failure)
     }
 
-    /// Chooses a shard if there is none, and checks that the job's branch exists.
+    /// Chooses a shard if there is none, checks that the job's branch exists, and omits the password.
     /// [`JobSpec::submit`] does this itself; the job of a schedule needs it too.
     pub async fn fit(&mut self, jobs: &Jobs) -> Result<()> {
         if self.shard.is_none() {
@@ -32,7 +32,7 @@ impl JobSpec {
             })?;
         }
         self.tell_of_rules(jobs).await;
-        Ok(())
+        self.omit_password(jobs).await
     }
 }
 

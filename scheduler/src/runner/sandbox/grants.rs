@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use serde::{Deserialize, Serialize};
 
-use super::{RUNTIME, Sandbox};
+use super::file_mounts::FileMounts;
+use super::{FILES, RUNTIME, Sandbox};
 use crate::runner::protocol::context;
 
 const RULE_HINT: &str = "an administrator allows it with `dbos job sandbox`";
@@ -103,11 +104,14 @@ impl Sandbox {
     /// The checks apply to what was opened, because another task may replace a link at any moment.
     pub(super) fn open_grant(&self, given: &str, writes: bool) -> io::Result<Granted> {
         let open = || {
+            // The worker's user may be unable to open a path on a mount.
+            self.keep_from_trunk(Path::new(given), writes)?;
             let file = rustix::fs::open(given, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
             let path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
             if let Some(reason) = self.objection(&path, writes) {
                 return Err(Error::other(reason));
             }
+            self.keep_from_trunk(&path, writes)?;
             Ok(Granted {
                 given: given.into(),
                 path,
@@ -117,6 +121,30 @@ impl Sandbox {
         };
         let verb = if writes { "write" } else { "read" };
         open().map_err(context(format!("cannot let the task {verb} {given}")))
+    }
+
+    /// Through a mount of the cluster's files, a task would write past its branch.
+    fn keep_from_trunk(&self, path: &Path, writes: bool) -> io::Result<()> {
+        if !writes || !self.is_in_branch || path.iter().any(|name| name == "..") {
+            return Ok(());
+        }
+        let mounts = FileMounts::list()?;
+        let reason = if let Some(inside) = mounts.inside(path) {
+            format!(
+                "it is on a mount of the cluster's files, which is outside the job's branch; \
+                 use {} instead, as with --cwd",
+                inside.display()
+            )
+        } else if let Some(point) = mounts.below(path) {
+            format!(
+                "{} is a mount of the cluster's files, which is outside the job's branch; \
+                 grant a path beside it, and use {FILES} for the files",
+                point.display()
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Error::other(reason))
     }
 
     fn objection(&self, path: &Path, writes: bool) -> Option<String> {

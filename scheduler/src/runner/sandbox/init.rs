@@ -65,9 +65,12 @@ impl Init {
         let warns = !HAS_WARNED.swap(true, Ordering::Relaxed);
         let run = move || {
             let environments = warns.then(|| missing::environments(start, stored));
+            let hint = missing::directory_hint(start, sandbox);
             let confined = confine(start, sandbox, &theirs, filter)
                 .map_err(context("cannot set up the sandbox"));
-            match confined.and_then(|()| launch(start, sandbox, stored, listeners, environments)) {
+            match confined
+                .and_then(|()| launch(start, sandbox, stored, listeners, environments, &hint))
+            {
                 Ok((command, checks)) => reap(command, &checks, &theirs),
                 Err(error) => send(&theirs, &Report::Refused(Ended::not_started(&error))),
             }
@@ -204,9 +207,10 @@ fn launch(
     stored: Option<&Variables>,
     listeners: Listeners,
     environments: Option<Vec<PathBuf>>,
+    directory_hint: &str,
 ) -> io::Result<(Launched, Checks)> {
     let mut start = start.clone();
-    let of_directory = missing::choose_directory(&mut start, sandbox)?;
+    let of_directory = missing::choose_directory(&mut start, sandbox, directory_hint)?;
     let mut warnings = missing::keep_output(&mut start, sandbox)?;
     if let Some(environments) = &environments {
         warnings.extend(of_directory);

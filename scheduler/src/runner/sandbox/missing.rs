@@ -1,13 +1,17 @@
 //! What a task expects of its machine, and lacks in the sandbox.
 //!
 //! A task fails if it lacks a directory that its submitter has named. If it has only inherited the
-//! directory, it runs in `/tmp` with a warning.
+//! directory, it runs in a read-only one. A result that it writes there would be lost, so the write
+//! fails.
 
 use std::io::{self, Error, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::{FILES, Sandbox};
+use rustix::fs::Access;
+
+use super::file_mounts::FileMounts;
+use super::{FILES, NO_DIRECTORY, Sandbox};
 use crate::runner::environment::Variables;
 use crate::runner::protocol::Start;
 
@@ -46,10 +50,37 @@ pub fn of_environments(environments: &[PathBuf]) -> impl Iterator<Item = String>
     })
 }
 
+/// How the task gets its directory, should it lack that. Call this outside.
+pub fn directory_hint(start: &Start, sandbox: &Sandbox) -> String {
+    let among_files = || {
+        let cwd = start.cwd.as_deref().filter(|cwd| !cwd.starts_with(FILES))?;
+        FileMounts::list().ok()?.inside(cwd)
+    };
+    match sandbox.files.as_ref().and_then(|_| among_files()) {
+        Some(inside) => format!("it is among your files, so pass --cwd {}", inside.display()),
+        None if sandbox.is_in_branch => format!(
+            "--cwd {FILES} works in the job's branch, and --allow-write grants it outside that"
+        ),
+        None => "--allow-write grants it".to_owned(),
+    }
+}
+
 /// Chooses the task's directory. Returns a warning if that is not the submitter's.
-pub fn choose_directory(start: &mut Start, sandbox: &Sandbox) -> io::Result<Option<String>> {
+pub fn choose_directory(
+    start: &mut Start,
+    sandbox: &Sandbox,
+    hint: &str,
+) -> io::Result<Option<String>> {
+    let (substitute, effect) = if sandbox.works_in_scratch {
+        (
+            "/tmp",
+            "files that the task writes in its directory are not kept",
+        )
+    } else {
+        (NO_DIRECTORY, "the task runs in a read-only one")
+    };
     let Some(cwd) = start.cwd.clone() else {
-        start.cwd = Some("/tmp".into());
+        start.cwd = Some(substitute.into());
         return Ok(None);
     };
     let exists = cwd.is_dir();
@@ -60,26 +91,28 @@ pub fn choose_directory(start: &mut Start, sandbox: &Sandbox) -> io::Result<Opti
     }
     let problem = format!("the sandbox lacks the directory {}", cwd.display());
     if sandbox.needs_directory {
-        let hint = format!("it must exist and be granted, or be in {FILES}");
-        let rule = "--allow-write grants it, and `dbos job sandbox` lists what the rules allow";
-        let message = format!("{problem}: {hint}; {rule}");
+        let message = format!(
+            "{problem}: it must exist and be granted, or be in {FILES}; {hint}; \
+             `dbos job sandbox` lists what the rules allow"
+        );
         return Err(Error::new(ErrorKind::NotFound, message));
     }
-    if !exists {
-        start.cwd = Some("/tmp".into());
+    let is_writable = rustix::fs::access(&cwd, Access::WRITE_OK).is_ok();
+    if !exists || is_writable && !sandbox.works_in_scratch {
+        start.cwd = Some(substitute.into());
     }
-    Ok(Some(format!(
-        "{problem}, so files that the task writes in its directory are not kept; --allow-write grants it"
-    )))
+    Ok(Some(format!("{problem}, so {effect}; {hint}")))
 }
 
-/// A stream whose file would end with the private `/tmp` goes to the job's log instead, unless the
-/// task needs its directory. Returns a warning for each.
+/// A stream whose file is in the private `/tmp`, or in the substitute for the task's directory, goes to
+/// the job's log instead, unless the task needs its directory. Returns a warning for each.
 pub fn keep_output(start: &mut Start, sandbox: &Sandbox) -> io::Result<Vec<String>> {
     let cwd = start.cwd.clone().unwrap_or_default();
     let mut warnings = Vec::new();
+    let is_lost =
+        |path: PathBuf| is_scratch(&path) || path.parent() == Some(Path::new(NO_DIRECTORY));
     for stream in [&mut start.stdout, &mut start.stderr] {
-        let Some(file) = stream.take_if(|file| is_scratch(&cwd.join(file))) else {
+        let Some(file) = stream.take_if(|file| is_lost(cwd.join(file))) else {
             continue;
         };
         let problem = format!("{} needs --allow-write", file.display());

@@ -18,6 +18,7 @@
 //! hiding single files there would take a walk of the tree for each task.
 
 mod dedicated;
+mod file_mounts;
 mod grants;
 mod init;
 mod missing;
@@ -43,6 +44,8 @@ pub const RUNTIME: &str = "/run/dbos-task";
 pub const SOCKET_NAME: &str = ".s.PGSQL.5432";
 pub const FILES: &str = "/run/dbos-task/files";
 pub const PROGRAMS: &str = "/run/dbos-task/bin";
+/// Empty and read-only. A task that lacks its directory runs here.
+const NO_DIRECTORY: &str = "/run/dbos-task/read-only";
 /// The system's directories.
 pub const SYSTEM: [&str; 9] = [
     "bin", "etc", "lib", "lib32", "lib64", "nix", "opt", "sbin", "usr",
@@ -90,6 +93,12 @@ pub struct Sandbox {
     /// The submitter has named the task's directory, so no other will do.
     #[serde(default)]
     pub needs_directory: bool,
+    /// If the task lacks its directory, it runs in `/tmp`.
+    #[serde(default)]
+    pub works_in_scratch: bool,
+    /// The task's files and rows are those of a branch.
+    #[serde(default)]
+    pub is_in_branch: bool,
     /// Without it, the task has another Unix user than the worker, and that user's rights.
     pub system: Option<SystemView>,
     /// The job is an administrator's, so its grants may name all that the worker can reach.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, CWD, FileType, Mode, OFlags};
@@ -12,6 +12,7 @@ use rustix::mount::{self, MountFlags, MoveMountFlags, OpenTreeFlags};
 use super::FILES;
 
 pub const PLAIN: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV);
+const READ_ONLY: MountFlags = PLAIN.union(MountFlags::BIND).union(MountFlags::RDONLY);
 
 /// A detached copy of a mount.
 pub struct Tree {
@@ -60,11 +61,10 @@ impl Mounts {
 
     /// Makes the root and all covers read-only.
     pub fn finish(self) -> io::Result<()> {
-        let flags = PLAIN | MountFlags::BIND | MountFlags::RDONLY;
         for cover in &self.covers {
-            mount::mount_remount(path_of(cover), flags, "")?;
+            mount::mount_remount(path_of(cover), READ_ONLY, "")?;
         }
-        Ok(mount::mount_remount("/", flags, "")?)
+        Ok(mount::mount_remount("/", READ_ONLY, "")?)
     }
 
     fn place(&mut self, mount: &OwnedFd, target: &Path, is_directory: bool) -> io::Result<()> {
@@ -131,6 +131,23 @@ impl Mounts {
         }
         Ok(())
     }
+}
+
+/// Makes the directories in `scratch` read-only that only hold a granted path. They have the names of
+/// the machine's directories, so a write there must not seem to succeed.
+///
+/// It copies the mounts below them as they are, so call it after [`Mounts::finish`].
+pub fn seal_placeholders(scratch: &Path) -> io::Result<()> {
+    let device = scratch.metadata()?.dev();
+    let is_placeholder = |found: fs::Metadata| found.is_dir() && found.dev() == device;
+    for entry in fs::read_dir(scratch)? {
+        let path = entry?.path();
+        if path.symlink_metadata().is_ok_and(is_placeholder) {
+            mount::mount_bind_recursive(&path, &path)?;
+            mount::mount_remount(&path, READ_ONLY, "")?;
+        }
+    }
+    Ok(())
 }
 
 fn open_directory(path: &Path) -> io::Result<OwnedFd> {

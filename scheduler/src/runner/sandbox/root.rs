@@ -15,7 +15,9 @@ use rustix::process::{Resource, Rlimit, chdir, chroot, getrlimit, pivot_root, se
 
 use super::grants::{Granted, open_public};
 use super::mounts::{self, Mounts, PLAIN, Tree, path_of};
-use super::{FILES, PROGRAMS, RUNTIME, SOCKET_NAME, SYSTEM, Sandbox, SystemView, sys};
+use super::{
+    FILES, NO_DIRECTORY, PROGRAMS, RUNTIME, SOCKET_NAME, SYSTEM, Sandbox, SystemView, sys,
+};
 use crate::runner::protocol::context;
 
 /// The parts of `/sys` that describe the hardware. The others show cgroups, mounts and traces.
@@ -244,6 +246,7 @@ impl<'a> Root<'a> {
             let failed = context(format!("cannot mount {}", tree.target.display()));
             mounts.attach(tree).map_err(failed)?;
         }
+        fs::create_dir(NO_DIRECTORY)?;
         self.links
             .extend(LINKS.map(|(path, destination)| (path.into(), destination.into())));
         for (path, destination) in &self.links {
@@ -251,6 +254,9 @@ impl<'a> Root<'a> {
             let _ = mounts.link(path, destination);
         }
         mounts.finish()?;
+        if !self.sandbox.works_in_scratch {
+            mounts::seal_placeholders("/tmp".as_ref())?;
+        }
         setrlimit(Resource::Nofile, self.open_files)?;
         umask(own_umask);
         let writable = self.trees.into_iter().filter(|tree| tree.is_writable);

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use dbos_client::listener::with_long_queue;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
@@ -57,7 +58,7 @@ impl Listeners {
             return Ok(Self::default());
         };
         let port = (!sandbox.grants.allow_network)
-            .then(|| TcpListener::bind((&*service.host, service.port)));
+            .then(|| TcpListener::bind((&*service.host, service.port)).and_then(with_long_queue));
         Ok(Self {
             port: port
                 .transpose()

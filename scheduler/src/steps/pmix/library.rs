@@ -3,7 +3,9 @@
 #![allow(unsafe_code, reason = "it loads and calls a C library")]
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::io::Write;
 use std::ptr::{null, null_mut};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::server::report;
 use super::{Job, Machines, RANK_USER};
@@ -19,7 +21,14 @@ const ERROR: Status = -1;
 const OPERATION_SUCCEEDED: Status = -157;
 
 const TYPE_STRING: u16 = 3;
+const TYPE_SIZE: u16 = 4;
 const TYPE_UINT32: u16 = 14;
+const TYPE_PROCESS: u16 = 22;
+const TYPE_ARRAY: u16 = 39;
+
+const GROUP_CONSTRUCT: c_int = 0;
+/// The id of the next group. Open MPI numbers its built-in communicators from 0.
+static NEXT_GROUP: AtomicUsize = AtomicUsize::new(u32::MAX as usize);
 
 /// `pmix_proc_t`.
 #[repr(C)]
@@ -47,7 +56,17 @@ struct Value {
 union Data {
     string: *const c_char,
     uint32: u32,
+    size: usize,
+    array: *const Array,
     largest: [usize; 3],
+}
+
+/// `pmix_data_array_t`.
+#[repr(C)]
+struct Array {
+    kind: u16,
+    length: usize,
+    elements: Opaque,
 }
 
 /// The start of `pmix_server_module_t`. Each version of the library appends further callbacks.
@@ -65,17 +84,39 @@ struct Callbacks {
         Opaque,
         Opaque,
     ) -> Status,
-    others: [usize; 125],
+    before_log: [usize; 14],
+    log: unsafe extern "C" fn(Opaque, *const Info, usize, Opaque, usize, Option<Done>, Opaque),
+    before_group: [usize; 7],
+    group: unsafe extern "C" fn(
+        c_int,
+        Opaque,
+        Opaque,
+        usize,
+        Opaque,
+        usize,
+        Results,
+        Opaque,
+    ) -> Status,
+    others: [usize; 102],
 }
 
 static CALLBACKS: Callbacks = Callbacks {
     connected: 0,
     finalized,
     abort,
-    others: [0; 125],
+    before_log: [0; 14],
+    log,
+    before_group: [0; 7],
+    group,
+    others: [0; 102],
 };
 
 type Opaque = *const c_void;
+/// `pmix_op_cbfunc_t`.
+type Done = unsafe extern "C" fn(Status, Opaque);
+/// `pmix_info_cbfunc_t`.
+type Results = unsafe extern "C" fn(Status, *const Info, usize, Opaque, Release, Opaque);
+type Release = unsafe extern "C" fn(Opaque);
 type Init = unsafe extern "C" fn(*const Callbacks, *const Info, usize) -> Status;
 type RegisterNamespace =
     unsafe extern "C" fn(*const u8, c_int, *const Info, usize, Opaque, Opaque) -> Status;
@@ -112,6 +153,83 @@ unsafe extern "C" fn abort(
     report(rank, Event::Abort(code)).map_or(ERROR, |()| SUCCESS)
 }
 
+/// Open MPI 5 prints its errors through the server. They go to this process's standard error.
+unsafe extern "C" fn log(
+    _: Opaque,
+    entries: *const Info,
+    count: usize,
+    _: Opaque,
+    _: usize,
+    done: Option<Done>,
+    token: Opaque,
+) {
+    for at in 0..count {
+        // SAFETY: the library passes `count` entries, and each value has the kind that it names.
+        unsafe {
+            let value = &(*entries.add(at)).value;
+            if value.kind == TYPE_STRING && !value.data.string.is_null() {
+                let _ = std::io::stderr().write_all(CStr::from_ptr(value.data.string).to_bytes());
+            }
+        }
+    }
+    if let Some(done) = done {
+        let token = token.expose_provenance();
+        // The library holds a lock during this call, and `done` takes it too.
+        // SAFETY: the token is valid until `done` has been called once.
+        std::thread::spawn(move || unsafe {
+            done(SUCCESS, std::ptr::with_exposed_provenance(token));
+        });
+    }
+}
+
+/// The response to the construction of a group. It lives until the library calls `release_group`.
+struct Group {
+    results: [Info; 2],
+    members: Array,
+}
+
+/// Gives a new group its id, as a communicator of an MPI session needs. All ranks are clients of
+/// this server, so the library has done the rest.
+unsafe extern "C" fn group(
+    operation: c_int,
+    _: Opaque,
+    members: Opaque,
+    count: usize,
+    _: Opaque,
+    _: usize,
+    respond: Results,
+    token: Opaque,
+) -> Status {
+    if operation != GROUP_CONSTRUCT {
+        return OPERATION_SUCCEEDED;
+    }
+    let size = NEXT_GROUP.fetch_sub(1, Ordering::Relaxed);
+    let group = Box::into_raw(Box::new(Group {
+        results: [
+            Info::new("pmix.grp.ctxid", TYPE_SIZE, Data { size }),
+            Info::new("pmix.grp.mbrs", TYPE_ARRAY, Data { array: null() }),
+        ],
+        members: Array {
+            kind: TYPE_PROCESS,
+            length: count,
+            elements: members,
+        },
+    }));
+    // SAFETY: `group` is valid until `release_group`, and the library keeps `members` until it has
+    // read the response.
+    unsafe {
+        (*group).results[1].value.data.array = &raw const (*group).members;
+        let results = (&raw const (*group).results).cast();
+        respond(SUCCESS, results, 2, token, release_group, group.cast());
+    }
+    SUCCESS
+}
+
+unsafe extern "C" fn release_group(group: Opaque) {
+    // SAFETY: the library passes the box of `group` back once.
+    drop(unsafe { Box::from_raw(group.cast::<Group>().cast_mut()) });
+}
+
 /// A C string in an array. The text must be shorter than that.
 fn padded<const N: usize>(text: &str) -> [u8; N] {
     let mut bytes = [0; N];
@@ -141,12 +259,12 @@ impl Info {
 }
 
 /// From the two maps, the library derives each rank's node, local rank and local peers.
-fn describe(job: &Job) -> [Info; 8] {
+fn describe(job: &Job) -> Vec<Info> {
     let size = job.machines.size();
     let names = Vec::from_iter((0..job.machines.0.len()).map(Machines::name));
     let list = |ranks: &Vec<usize>| Vec::from_iter(ranks.iter().map(usize::to_string)).join(",");
     let ranks = Vec::from_iter(job.machines.0.iter().map(list));
-    [
+    let mut infos = vec![
         Info::text("pmix.jobid", job.namespace.clone()),
         Info::number("pmix.univ.size", size),
         Info::number("pmix.job.size", size),
@@ -155,7 +273,11 @@ fn describe(job: &Job) -> [Info; 8] {
         Info::number("pmix.appnum", 0),
         Info::text("pmix.nmap", format!("raw:{}", names.join(","))),
         Info::text("pmix.pmap", format!("raw:{}", ranks.join(";"))),
-    ]
+    ];
+    if let Some(path) = &job.scratch {
+        infos.push(Info::text("pmix.tmpdir", path.display().to_string()));
+    }
+    infos
 }
 
 fn check(call: &str, status: Status) -> Result<(), String> {
@@ -203,8 +325,8 @@ impl Library {
         // SAFETY: the server process has started no thread that reads the environment. Each symbol
         // has the type that pmix_server.h declares.
         unsafe {
-            for (name, _) in std::env::vars_os() {
-                if super::is_rank_variable(name.as_encoded_bytes()) {
+            for (name, value) in std::env::vars_os() {
+                if super::is_rank_variable(name.as_encoded_bytes(), value.as_encoded_bytes()) {
                     std::env::remove_var(name);
                 }
             }

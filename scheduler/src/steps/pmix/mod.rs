@@ -10,6 +10,8 @@
 //! 3. The owner relays each rank's connection to that process (`relay`).
 //! 4. The process reports a rank's finalize or abort in PMI 1, so both protocols end ranks alike.
 //!
+//! The ranks' files are in a `scratch` directory, which ends with them.
+//!
 //! A rank that finds no server goes on as rank 0 of 1. So a connection that cannot be served stays
 //! open until all ranks have been ended.
 //!
@@ -17,15 +19,18 @@
 
 mod library;
 mod relay;
+mod scratch;
 mod server;
 
 use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::sync::watch;
 
 pub use relay::Handshake;
+pub use scratch::{Scratch, sweep};
 pub use server::serve;
 
 /// The arguments with which `dbos` calls [`serve`].
@@ -55,8 +60,11 @@ const SETTINGS: [(&str, &str); 5] = [
 ];
 
 /// True for a variable that describes a task's own rank. Its steps and jobs must not inherit it.
-pub fn is_rank_variable(name: &[u8]) -> bool {
-    name.starts_with(b"PMI_") || name.starts_with(b"PMIX_") || name == b"OMPI_MCA_schizo"
+pub fn is_rank_variable(name: &[u8], value: &[u8]) -> bool {
+    name.starts_with(b"PMI_")
+        || name.starts_with(b"PMIX_")
+        || name == b"OMPI_MCA_schizo"
+        || name.starts_with(b"OMPI_MCA_") && scratch::is_path(value)
 }
 
 /// The groups of ranks that can share memory, which PMIx calls nodes.
@@ -99,6 +107,7 @@ struct Job {
     pmi_address: SocketAddr,
     /// The `PMI_ID` of rank 0.
     first_id: usize,
+    scratch: Option<PathBuf>,
 }
 
 /// The server's port on the loopback interface, or why there is none. This is the first line of its
@@ -119,6 +128,7 @@ impl Pmix {
         machines: Machines,
         pmi_address: SocketAddr,
         first_id: usize,
+        has_scratch: bool,
     ) -> Self {
         let mut machine_of_rank = vec![0; machines.size()];
         for (number, ranks) in machines.0.iter().enumerate() {
@@ -128,6 +138,7 @@ impl Pmix {
         }
         Self {
             job: Job {
+                scratch: has_scratch.then(|| scratch::path_of(&namespace)),
                 namespace,
                 machines,
                 pmi_address,
@@ -141,6 +152,12 @@ impl Pmix {
 
     pub fn namespace(&self) -> &str {
         &self.job.namespace
+    }
+
+    /// The path of the ranks' [`Scratch`] on each machine. The members of a sandboxed gang need
+    /// none, because their files end with their sandboxes.
+    pub fn scratch(&self) -> Option<&Path> {
+        self.job.scratch.as_deref()
     }
 
     /// What leads a rank to its server.

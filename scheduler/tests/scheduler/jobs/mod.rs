@@ -1,6 +1,7 @@
 //! The procedures of the schema `sched`, with workers that the tests play themselves.
 
 mod bounded;
+mod conflicts;
 mod cron;
 mod dispatch;
 mod gang_arrays;
@@ -8,6 +9,7 @@ mod lifecycle;
 mod machines;
 mod policies;
 mod quotas;
+mod refusals;
 mod scale;
 mod search;
 mod services;

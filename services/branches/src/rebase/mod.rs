@@ -7,6 +7,7 @@
 
 mod choices;
 mod contested;
+mod lines;
 mod plan;
 mod replay;
 mod versions;

@@ -274,7 +274,7 @@ impl Plan {
         let (Some(base), Some(ours), Some(theirs)) = texts else {
             return Ok(None);
         };
-        let merged = diffy::merge(&base, &ours, &theirs).ok();
+        let merged = super::lines::combine(&base, &ours, &theirs);
         Ok(merged.map(|text| Action::Edit(attributes, Some(text))))
     }
 

@@ -10,7 +10,7 @@ use dbos_backup::{
     Access, Catalogues, Continuous, CreateOptions, Created, Location, Pruned, Restored, Retention,
     Summary, Wanted, time,
 };
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, notify};
 use dbos_text::escape;
 use indicatif::HumanBytes;
 use serde_json::json;
@@ -26,16 +26,23 @@ pub enum BackupCommand {
     Create(CreateArgs),
     /// Check every checksum of the backups in a store, and list them
     ///
-    /// With --restore, it also proves that one of them restores.
+    /// With --restore, it also proves that one of them restores. If the cluster watches the store,
+    /// damage is one of its problems until a later run passes.
     Verify(VerifyArgs),
     /// Fill a new cluster of any shape from a backup, or restore one database, table or directory
     ///
     /// For a whole cluster, run `dbos cluster up` first, and run `dbos up` afterwards. It needs a
-    /// superuser. If it is interrupted, run it again.
+    /// superuser. If it is interrupted, run it again. The new cluster holds the original's work
+    /// until `take-over` or `release`.
     Restore(RestoreArgs),
+    /// Let a restored cluster run the original's jobs, schedules, services and alerts
+    ///
+    /// The store stays with the original. It needs a superuser.
+    Release(ReleaseArgs),
     /// Make this cluster the owner of a store, as after the loss of the cluster that has filled it
     ///
-    /// The former owner can then no longer add or remove backups there. It needs a superuser.
+    /// The former owner can then no longer add or remove backups there. A restored cluster also
+    /// releases the original's work. It needs a superuser.
     TakeOver(TakeOverArgs),
     /// Remove old backups, and the chunks that no other backup uses
     Prune(PruneArgs),
@@ -90,6 +97,15 @@ pub struct TakeOverArgs {
     #[command(flatten)]
     pub access: StoreArgs,
     /// Print one line of JSON
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub target: TargetArgs,
+}
+
+#[derive(Args)]
+pub struct ReleaseArgs {
+    /// Print one line of JSON: released, which is false if nothing was held
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]
@@ -153,6 +169,8 @@ pub struct VerifyArgs {
     /// Print one line of JSON for each backup
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    pub target: TargetArgs,
 }
 
 #[derive(Args)]
@@ -164,7 +182,7 @@ pub struct RestoreArgs {
     /// Restore the backup with this number [default: the newest]
     #[arg(long)]
     pub number: Option<u32>,
-    /// Restore this moment of a continuous backup: a time (UTC unless it has an offset), an age or a commit stamp [default: the latest, unless --number is given]
+    /// Restore this moment of a continuous backup: a time such as '2026-01-31 12:00+01', an age or a commit stamp [default: the latest, unless --number is given]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = dbos_text::times::past_stamp)]
     pub to: Option<i64>,
     #[command(flatten)]
@@ -188,11 +206,8 @@ impl RestoreArgs {
 pub async fn run(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<()> {
     match command {
         BackupCommand::Create(args) => create(&args, catalogues).await,
-        BackupCommand::Verify(args) if args.restore => {
-            verify(&args, catalogues)?;
-            trial_restore::run(&args, catalogues).await
-        }
-        BackupCommand::Verify(args) => verify(&args, catalogues),
+        BackupCommand::Verify(args) => verify_and_report(&args, catalogues).await,
+        BackupCommand::Release(args) => release(&args).await,
         BackupCommand::TakeOver(args) => take_over(&args).await,
         BackupCommand::Restore(args) => match args.part.request() {
             Some(request) => partial_restore::run(&args, &request, catalogues).await,
@@ -271,6 +286,28 @@ fn print_created(args: &CreateArgs, created: Created) {
     report(args.json, json, text);
 }
 
+/// The verification itself needs no cluster, so one that does not answer changes no result.
+async fn verify_and_report(args: &VerifyArgs, catalogues: &dyn Catalogues) -> Result<()> {
+    let mut outcome = verify(args, catalogues);
+    let has_restored = args.restore && outcome.is_ok();
+    if has_restored {
+        outcome = trial_restore::run(args, catalogues).await;
+    }
+    let location = Location {
+        path: &args.store,
+        access: &args.access.access(),
+    };
+    let target = &args.target;
+    let told =
+        dbos_backup::record_verification(target, location, args.number, has_restored, &outcome);
+    if let Err(failure) = told.await
+        && (outcome.is_err() || target.name.is_some() || target.url.is_some())
+    {
+        notify(format!("warning: dbos.problems was not updated: {failure}"));
+    }
+    outcome
+}
+
 fn verify(args: &VerifyArgs, catalogues: &dyn Catalogues) -> Result<()> {
     let mut print = |summary: Summary| {
         let mut text = format!("{summary} is intact");
@@ -324,6 +361,7 @@ async fn restore(args: &RestoreArgs, catalogues: &dyn Catalogues) -> Result<()> 
         if let Some(omitted) = summary.omitted.describe() {
             println!("{omitted}");
         }
+        println!("the original's jobs, schedules, services and alerts are held here");
         println!("the store still belongs to the original cluster. If this one replaces it, run:");
         println!("  {}", escape::line(&take_over));
     } else {
@@ -348,6 +386,17 @@ async fn take_over(args: &TakeOverArgs) -> Result<()> {
     let store = dbos_backup::take_over(&args.target, location).await?;
     let text = format!("{} now belongs to this cluster", escape::line(&store));
     report(args.json, json!({"store": store}), text);
+    Ok(())
+}
+
+async fn release(args: &ReleaseArgs) -> Result<()> {
+    let released = dbos_backup::release(&args.target).await?;
+    let text = if released {
+        "the original's jobs, schedules, services and alerts now run in this cluster"
+    } else {
+        "this cluster holds no work; nothing was changed"
+    };
+    report(args.json, json!({"released": released}), text.to_owned());
     Ok(())
 }
 

@@ -79,10 +79,12 @@ pub async fn run(args: DashboardArgs) -> Result<()> {
 
 async fn listen(args: &DashboardArgs, has_tls: bool) -> Result<(TcpListener, Access)> {
     let address = SocketAddr::new(args.listen, args.port.unwrap_or(0));
-    let listener = TcpListener::bind(address).await.map_err(|error| {
-        Failure::new(format!("cannot listen on {address}: {error}"))
-            .hint("omit --port to use any free port; --listen takes an address of this machine")
-    })?;
+    let listener = dbos_client::listener::bind(address)
+        .await
+        .map_err(|error| {
+            Failure::new(format!("cannot listen on {address}: {error}"))
+                .hint("omit --port to use any free port; --listen takes an address of this machine")
+        })?;
     let access = Access {
         address: listener.local_addr()?,
         hosts: args.allow_host.clone(),

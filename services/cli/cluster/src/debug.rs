@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use dbos_cluster::{ClusterSpec, bundle};
+use dbos_cluster::bundle;
 use dbos_operation::Result;
 use dbos_text::escape;
 use serde_json::json;
+
+use crate::cluster::args::Name;
 
 #[derive(Subcommand)]
 pub enum DebugCommand {
@@ -17,9 +19,8 @@ pub enum DebugCommand {
         /// The archive to create
         #[arg(default_value = "dbos-debug.tar.gz")]
         file: PathBuf,
-        /// Name of the cluster
-        #[arg(long, default_value = "default")]
-        name: String,
+        #[command(flatten)]
+        name: Name,
         /// Print one line of JSON: file, contents and missing
         #[arg(long)]
         json: bool,
@@ -28,7 +29,7 @@ pub enum DebugCommand {
 
 pub async fn run(command: DebugCommand) -> Result<()> {
     let DebugCommand::Bundle { file, name, json } = command;
-    let bundle = bundle::create(&ClusterSpec::existing(&name)?, &file).await?;
+    let bundle = bundle::create(&name.cluster()?, &file).await?;
     for missing in &bundle.missing {
         eprintln!("warning: left out {}", escape::line(missing));
     }

@@ -31,9 +31,7 @@ pub fn run(args: HistoryArgs) -> Result<()> {
         Target::default()
     };
     let words = take_target(args.words, &mut target)?;
-    if target.name.is_none() && target.url.is_none() {
-        target = Target::from_environment();
-    }
+    let target = Target::choose(target.name, target.url)?;
     let is_default = target.local_name() == Some("default");
     // Help needs no cluster. The other commands report why they have none.
     let is_missing = is_default && ClusterSpec::load("default")?.is_none();

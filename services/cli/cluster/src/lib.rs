@@ -72,5 +72,5 @@ pub fn dashboard(args: DashboardArgs) -> Result<()> {
 
 /// `dbos cluster rollback --yes --to TO`, as a part of another command.
 pub fn roll_back<'a>(spec: &'a ClusterSpec, to: &'a str) -> LocalBoxFuture<'a, Result<()>> {
-    Box::pin(cluster::rollback::run(spec, to, &[], true, false))
+    Box::pin(cluster::rollback::run(spec, to, &[], false, true, false))
 }

@@ -31,6 +31,9 @@ pub struct PartArgs {
     /// Replace all rows of an existing table, or whatever is at the path
     #[arg(long, requires = "part")]
     replace: bool,
+    /// Give a new table or database the backup's owner and privileges, although they may have been revoked since
+    #[arg(long, requires = "part", conflicts_with = "path")]
+    restore_access: bool,
 }
 
 impl PartArgs {
@@ -50,6 +53,7 @@ impl PartArgs {
             part,
             new_name: self.new_name.as_deref(),
             replace: self.replace,
+            restores_access: self.restore_access,
         })
     }
 }

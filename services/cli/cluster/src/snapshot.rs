@@ -69,10 +69,10 @@ fn whole_seconds(text: &str) -> Result<Duration, String> {
 
 /// The options that take a time would read some names as one.
 fn new_name(text: &str) -> Result<String, String> {
-    match times::past_utc(text) == text {
-        true => Ok(text.to_owned()),
-        false => Err("this is a time, so it cannot name a snapshot".to_owned()),
+    if times::past_local(text).is_ok() {
+        return Err("this is a time, so it cannot name a snapshot".to_owned());
     }
+    Ok(text.to_owned())
 }
 
 pub async fn run(args: SnapshotArgs) -> Result<()> {

@@ -25,9 +25,9 @@ pub const CODES: &str = "Exit codes:
 /// As of a process that SIGPIPE ended.
 pub const BROKEN_PIPE: u8 = 141;
 
-/// Prints to standard error, with control characters escaped. Ignores write errors.
+/// Prints one line to standard error, with control characters escaped. Ignores write errors.
 pub fn tell(line: impl Display) {
-    let _ = writeln!(std::io::stderr(), "{}", escape::lines(&line.to_string()));
+    let _ = writeln!(std::io::stderr(), "{}", escape::line(&line.to_string()));
 }
 
 /// What writing to standard output gave. `dbos ... | head` closes it: that is no fault of anybody, and the command ends as others do.

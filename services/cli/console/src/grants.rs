@@ -11,7 +11,8 @@ pub struct GrantArgs {
     /// Let the sandbox read this file or directory of the worker. May be repeated
     #[arg(long, value_name = "PATH")]
     allow_read: Vec<PathBuf>,
-    /// Let the sandbox change this file or directory of the worker. May be repeated
+    /// Let the sandbox change this file or directory of the worker, outside any branch. May be
+    /// repeated
     #[arg(long, value_name = "PATH")]
     allow_write: Vec<PathBuf>,
     /// Let the sandbox use the worker's network

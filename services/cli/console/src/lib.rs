@@ -1,7 +1,9 @@
 //! What all commands share: the flags that choose a database, tables, spinners and exit codes.
 
+mod confirm;
 pub mod exit;
 mod grants;
+mod isolation;
 pub mod output;
 pub mod query;
 mod store;
@@ -12,7 +14,9 @@ pub mod version;
 use dbos_operation::{Result, cannot};
 use futures::future::LocalBoxFuture;
 
+pub use confirm::{confirm, require_terminal};
 pub use grants::GrantArgs;
+pub use isolation::IsolationArgs;
 pub use store::StoreArgs;
 pub use target::TargetArgs;
 

@@ -1,5 +1,6 @@
 //! What people and scripts see: tables, JSON rows, a spinner for anything over a second.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -8,7 +9,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use dbos_operation::{Observer, Result, Step};
 use dbos_text::escape;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::exit::{tell, written};
 
@@ -60,33 +61,48 @@ impl Rows {
     }
 
     /// One JSON object per row: numbers and booleans as such, anything else as PostgreSQL prints it.
+    /// A number that [`Value`] would round is a string.
     pub fn json(&self) -> Vec<Value> {
-        let types = self.types.iter().copied();
-        let types: Vec<ColumnType> = types
-            .chain(std::iter::repeat(ColumnType::Text))
-            .take(self.columns.len())
-            .collect();
-        let keys = self.json_keys();
-        let object = |row: &Vec<Option<String>>| {
-            let cells = row.iter().zip(&types);
-            let cells = cells.map(|(cell, column_type)| {
-                cell.as_deref()
-                    .map_or(Value::Null, |text| column_type.json(text))
+        let objects = self.objects(ColumnType::json);
+        objects.map(Value::from_iter).collect()
+    }
+
+    /// As [`Rows::json`], as text. Each number is spelled as the server has sent it.
+    pub fn json_lines(&self) -> impl Iterator<Item = String> {
+        self.objects(ColumnType::json_text).map(|object| {
+            let members = object.into_iter().map(|(key, value)| {
+                format!(
+                    "{}:{}",
+                    Value::from(key),
+                    value.as_deref().unwrap_or("null")
+                )
             });
-            Value::Object(keys.iter().cloned().zip(cells).collect::<Map<_, _>>())
-        };
-        self.rows.iter().map(object).collect()
+            format!("{{{}}}", members.collect::<Vec<_>>().join(","))
+        })
+    }
+
+    fn objects<T>(
+        &self,
+        convert: fn(ColumnType, &str) -> T,
+    ) -> impl Iterator<Item = BTreeMap<String, Option<T>>> {
+        let keys = self.json_keys();
+        self.rows.iter().map(move |row| {
+            let types = self.types.iter().copied();
+            let cells = row
+                .iter()
+                .zip(types.chain(std::iter::repeat(ColumnType::Text)));
+            let cells = cells.map(|(cell, kind)| cell.as_deref().map(|text| convert(kind, text)));
+            keys.iter().cloned().zip(cells).collect()
+        })
     }
 
     /// Prints as a table, or one JSON object per line.
     pub fn print(&self, json: bool) -> Result<()> {
         let mut out = std::io::stdout().lock();
-        written(match json {
-            true => self
-                .json()
-                .iter()
-                .try_for_each(|row| writeln!(out, "{row}")),
-            false => writeln!(out, "{}", self.table()),
+        written(if json {
+            self.json_lines().try_for_each(|row| writeln!(out, "{row}"))
+        } else {
+            writeln!(out, "{}", self.table())
         })
     }
 }
@@ -96,22 +112,18 @@ impl ColumnType {
         match (self, text) {
             (Self::Bool, "t") => true.into(),
             (Self::Bool, "f") => false.into(),
-            (Self::Number, _) => match serde_json::from_str(text) {
-                Ok(number @ Value::Number(_)) => number,
-                // NaN and Infinity, which JSON does not have.
-                _ => text.into(),
-            },
+            // NaN and Infinity, which JSON does not have, stay text.
+            (Self::Number, _) => dbos_text::json::parse(text).unwrap_or_else(|_| text.into()),
             _ => text.into(),
         }
     }
-}
 
-/// Asks on standard error, for yes or no.
-pub fn confirmed(question: &str) -> Result<bool> {
-    eprint!("{} [y/N] ", escape::lines(question));
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer)?;
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+    fn json_text(self, text: &str) -> String {
+        if self == Self::Number && dbos_text::json::parse(text).is_ok() {
+            return text.to_owned();
+        }
+        self.json(text).to_string()
+    }
 }
 
 /// A spinner on standard error; silent where that is not a terminal.
@@ -170,7 +182,7 @@ struct Spinner(ProgressBar);
 
 impl Step for Spinner {
     fn update(&self, text: String) {
-        self.0.set_message(text);
+        self.0.set_message(escape::line(&text));
     }
 
     fn notice(&self, text: &str) {
@@ -201,7 +213,14 @@ mod tests {
 
     #[test]
     fn json_has_numbers_and_booleans_by_the_columns_type() {
-        let cells = ["9007199254740993", "-1.50", "NaN", "t", "7", "8"];
+        let cells = [
+            "9007199254740993",
+            "-99999999999999.99",
+            "NaN",
+            "t",
+            "7",
+            "8",
+        ];
         let columns = [
             ("large", ColumnType::Number),
             ("part", ColumnType::Number),
@@ -212,8 +231,9 @@ mod tests {
         let mut rows = Rows::new(&columns, vec![cells.map(|c| Some(c.to_owned())).to_vec()]);
         // Nobody said what it is.
         rows.columns.push("other".to_owned());
-        let line = r#"{"flag":true,"large":9007199254740993,"none":"NaN","other":"8","part":-1.5,"word":"7"}"#;
-        assert_eq!(rows.json()[0].to_string(), line);
+        let line = r#"{"flag":true,"large":9007199254740993,"none":"NaN","other":"8","part":-99999999999999.99,"word":"7"}"#;
+        assert_eq!(Vec::from_iter(rows.json_lines()), [line]);
+        assert_eq!(rows.json()[0]["part"], cells[1]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 
+use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use dbos_cluster::Target;
 use dbos_operation::{Failure, Result, Servers};
@@ -19,7 +20,7 @@ pub struct TargetArgs {
 /// Which database a command talks to.
 #[derive(Args)]
 struct Flags {
-    /// Name of the local cluster [default: default]
+    /// Name of the local cluster [default: $DBOS_CLUSTER_URL, or default]
     #[arg(long, global = true)]
     name: Option<String>,
     /// Connect to this postgres:// URL instead of a local cluster
@@ -41,11 +42,11 @@ impl FromArgMatches for TargetArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let Flags { name, target } = Flags::from_arg_matches(matches)?;
         let is_explicit = name.is_some() || target.is_some();
-        let target = if is_explicit {
-            Target { name, url: target }
-        } else {
-            Target::from_environment()
-        };
+        let target = Target::choose(name, target).map_err(|failure| {
+            let hint = failure.hint.unwrap_or_default();
+            let message = format!("{}; {hint}", failure.message);
+            clap::Error::raw(ErrorKind::ValueValidation, message)
+        })?;
         Ok(Self {
             target,
             is_explicit,

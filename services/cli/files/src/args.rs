@@ -46,7 +46,7 @@ pub enum FsCommand {
     },
     /// Copy a local file or tree into the file system
     ///
-    /// Modes and modification times are kept.
+    /// Modes and modification times are copied. A file that is replaced keeps its mode and owner.
     ///
     /// The data goes to a partial file, .NAME.ID.part, which is renamed at the end. `ls --all`
     /// shows partial files. Ctrl-C removes the partial file. If `put` is killed, the next `put`
@@ -163,7 +163,7 @@ pub enum FsCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Let a role read the user's whole tree, or read and write it
+    /// Let a role read the user's tree without its private files, or read and write all of it
     Share {
         /// The role, or public for all roles
         role: String,
@@ -201,18 +201,9 @@ pub enum FsCommand {
     },
     /// Bring back a file or a tree as it was at an earlier moment
     ///
-    /// What is at PATH now is replaced in one transaction.
-    Restore {
-        /// Absolute path of the file or directory
-        #[arg(value_parser = directory())]
-        path: String,
-        /// An age such as 30s or -30s, a time (UTC unless it has an offset) or a commit stamp or a snapshot
-        #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
-        to: String,
-        /// Print one line of JSON: path and entries
-        #[arg(long)]
-        json: bool,
-    },
+    /// What is at PATH now is replaced in one transaction. If that removes newer entries or
+    /// replaces changed files, the command names them and asks first.
+    Restore(RestoreArgs),
     /// Print the changes of a file, or of all entries below a directory, by any client
     Watch {
         /// The file or the directory
@@ -276,14 +267,30 @@ pub struct GetArgs {
 }
 
 #[derive(Args)]
+pub struct RestoreArgs {
+    /// Absolute path of the file or directory
+    #[arg(value_parser = directory())]
+    pub path: String,
+    /// An age such as 30s or -30s, a time such as '2026-01-31 12:00+01', a commit stamp or a snapshot
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub to: String,
+    /// Do not ask
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Print one line of JSON: path, entries, removed and replaced
+    #[arg(long)]
+    pub json: bool,
+}
+
+#[derive(Args)]
 pub struct MountArgs {
     /// An existing local directory
     pub directory: PathBuf,
     /// Return when the mount is ready, and keep it running
     #[arg(long)]
     pub background: bool,
-    /// Mount an earlier moment read-only: an age such as 30s or -30s, a time (UTC unless it has
-    /// an offset), a commit stamp or a snapshot
+    /// Mount an earlier moment read-only: an age such as 30s or -30s, a time such as
+    /// '2026-01-31 12:00+01', a commit stamp or a snapshot
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub as_of: Option<String>,
     /// Mount only this directory of the tree

@@ -2,12 +2,12 @@
 //!
 //! A file is written under a temporary name and renamed when it is complete.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -66,12 +66,18 @@ impl Copier<'_> {
         // A directory comes after its parent.
         let mut directories = vec![(top, local)];
         let mut linked: HashMap<i64, PathBuf> = HashMap::new();
+        let mut new = HashSet::new();
         let mut next = 0;
         while let Some((directory, local)) = directories.get(next).cloned() {
             // A symbolic link to a directory would lead the copy out of the destination.
             let exists = fs::symlink_metadata(&local).is_ok_and(|found| found.is_dir());
             if !(exists || (next == 0 && local.is_dir())) {
-                fs::create_dir(&local).map_err(of_file(&local))?;
+                // It gets its mode at the end, and is no more open than that meanwhile.
+                let created = fs::DirBuilder::new()
+                    .mode(directory.mode & 0o777 | 0o700)
+                    .create(&local);
+                created.map_err(of_file(&local))?;
+                new.insert(directory.number);
             }
             let (mut files, mut links) = (Vec::new(), Vec::new());
             for entry in self.volume.list_all(&directory).await? {
@@ -99,7 +105,10 @@ impl Copier<'_> {
             .rev()
             .filter(|(found, _)| !found.name.is_empty())
         {
-            set_attributes(directory, local).map_err(of_file(local))?;
+            if new.contains(&directory.number) {
+                set_mode(directory, local).map_err(of_file(local))?;
+            }
+            set_times(directory, local).map_err(of_file(local))?;
             self.progress.add(1, 0);
         }
         Ok(())
@@ -126,7 +135,15 @@ impl Copier<'_> {
                 })?
             }
         };
-        set_attributes(inode, partial.path()).map_err(of_file(local))?;
+        let moded = match fs::symlink_metadata(local) {
+            Ok(old) if old.is_file() && inode.file_type() == Inode::FILE => {
+                keep_attributes(inode, &old, partial.path())
+            }
+            _ => set_mode(inode, partial.path()),
+        };
+        moded
+            .and_then(|()| set_times(inode, partial.path()))
+            .map_err(of_file(local))?;
         self.publish(partial, local)
     }
 
@@ -193,10 +210,28 @@ fn beside(local: &Path, create: impl FnMut(&Path) -> io::Result<()>) -> Result<N
 }
 
 /// The copy belongs to the caller, so it gets no set-user-ID or set-group-ID bit.
-fn set_attributes(inode: &Inode, local: &Path) -> io::Result<()> {
-    if inode.file_type() != Inode::SYMLINK {
-        fs::set_permissions(local, Permissions::from_mode(inode.mode & 0o1777))?;
+fn set_mode(inode: &Inode, local: &Path) -> io::Result<()> {
+    if inode.file_type() == Inode::SYMLINK {
+        return Ok(());
     }
+    fs::set_permissions(local, Permissions::from_mode(inode.mode & 0o1777))
+}
+
+/// Gives the copy the owner and the mode of the file that it replaces. A private file stays private.
+fn keep_attributes(inode: &Inode, old: &fs::Metadata, local: &Path) -> io::Result<()> {
+    let mut mode = old.mode() & 0o777;
+    if inode.mode & 0o044 == 0 {
+        mode &= 0o700;
+    }
+    // Only root may give a file away. If the group cannot stay either, its rights pass to no other.
+    let chown = |uid| std::os::unix::fs::chown(local, uid, Some(old.gid()));
+    if chown(Some(old.uid())).or_else(|_| chown(None)).is_err() {
+        mode &= 0o707;
+    }
+    fs::set_permissions(local, Permissions::from_mode(mode))
+}
+
+fn set_times(inode: &Inode, local: &Path) -> io::Result<()> {
     let times = Timestamps {
         last_access: timespec(inode.accessed),
         last_modification: timespec(inode.modified),

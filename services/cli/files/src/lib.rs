@@ -9,6 +9,7 @@ mod names;
 mod progress;
 mod put;
 mod put_tree;
+mod restore;
 mod show;
 mod space;
 mod watch;
@@ -18,7 +19,7 @@ use std::time::{Duration, SystemTime};
 use cli_console::output::late_spinner;
 use cli_console::{TargetArgs, block_on};
 use dbfs::Right;
-use dbfs::posix::{Changes, Volume};
+use dbfs::posix::{Changes, Inode, Volume};
 use dbos_client::Client;
 use dbos_operation::service::{self, client_with};
 use dbos_operation::{Failure, Result};
@@ -59,12 +60,12 @@ async fn run(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Res
         FsCommand::Check { json } => space::check(&client, json).await,
         command => {
             let volume = actor.open(&client, access::needed_by(&command)).await?;
-            run_in_tree(command, &volume).await
+            run_in_tree(command, &volume, target).await
         }
     }
 }
 
-async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
+async fn run_in_tree(command: FsCommand, volume: &Volume, target: &TargetArgs) -> Result<()> {
     let tree = volume.tree();
     match command {
         // `run` handles these.
@@ -107,7 +108,7 @@ async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
             }
             space::df(volume, json).await
         }
-        FsCommand::Restore { path, to, json } => names::restore(volume, &path, &to, json).await,
+        FsCommand::Restore(args) => restore::restore(volume, &args, target).await,
         FsCommand::Share {
             role,
             write,
@@ -127,9 +128,13 @@ async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
 }
 
 async fn truncate(volume: &Volume, path: &str, size: i64) -> dbos_client::Result<()> {
+    // By path, holes would count as stored, and a large file would get a new inode under its writers.
+    let keeps_inode = size == 0 && volume.is_mounted().await?;
     match volume.find(path).await? {
-        // The procedure by path would count the holes as stored.
-        Some(file) if file.stored_bytes < file.size => {
+        Some(file)
+            if file.stored_bytes < file.size
+                || (keeps_inode && file.file_type() == Inode::FILE) =>
+        {
             let changes = Changes {
                 size: Some(size),
                 modified: Some(SystemTime::now()),

@@ -99,6 +99,10 @@ async fn mount_on_demand(args: &MountArgs, target: &TargetArgs, user: Option<&st
     Ok(())
 }
 
+/// Fails with 42883 unless the procedure exists that every write calls.
+const FIND_WRITE_CHECK: &str =
+    "SELECT count(name::regproc) FROM unnest(ARRAY['fs.check_history']) name";
+
 /// What a mount shows.
 struct Tree {
     /// Of the mount.
@@ -117,9 +121,10 @@ impl Tree {
         let actor = Actor::new(&client, user).await?;
         // A mount would report an unmigrated service only after it has accepted writes.
         dbfs::SERVICE.require_tables(&client).await?;
+        client.read_all(FIND_WRITE_CHECK, &[]).await?;
         let mut volume = actor.open(&client, dbfs::Right::Read).await?;
         if let Some(time) = &args.as_of {
-            volume = crate::names::earlier(&volume, time).await?;
+            volume = crate::restore::earlier(&volume, time).await?;
         }
         if args.read_only {
             volume = volume.read_only();
@@ -274,8 +279,8 @@ fn start_in_background(args: &MountArgs) -> Result<()> {
 
 /// The password goes into the environment, because every user can read a process's arguments.
 fn pass_target(command: &mut Command, url: &str) -> Result<()> {
+    let login = Login::parse(dbos_client::whole_urls(url)[0]).map_err(Failure::usage)?;
     command.arg(format!("--target={}", without_password(url)));
-    let login = Login::parse(url).map_err(Failure::usage)?;
     if let Some(password) = login.config.get_password() {
         command.env("PGPASSWORD", OsStr::from_bytes(password));
     }

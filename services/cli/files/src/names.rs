@@ -1,11 +1,10 @@
-//! `dbos fs mkdir`, `mv`, `rm` and `restore`.
+//! `dbos fs mkdir`, `mv` and `rm`.
 
-use cli_console::output::{late_spinner, report};
+use cli_console::output::late_spinner;
 use dbfs::posix::{Inode, Volume};
 use dbfs::{FileSystem, Tree};
 use dbos_operation::{Failure, Result};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use serde_json::json;
 
 use crate::progress::{AT_ONCE, Progress};
 use crate::put::remove_abandoned;
@@ -142,45 +141,5 @@ async fn empty(volume: &Volume, top: Inode) -> dbos_client::Result<()> {
     for (parent, directory) in directories[1..].iter().rev() {
         unlink(*parent, directory).await?;
     }
-    Ok(())
-}
-
-pub async fn restore(volume: &Volume, path: &str, time: &str, as_json: bool) -> Result<()> {
-    let past = earlier(volume, time).await?;
-    let restored = restore_from(volume, &past, path, as_json).await;
-    past.release().await;
-    restored
-}
-
-/// The tree at an earlier moment.
-pub async fn earlier(volume: &Volume, time: &str) -> Result<Volume> {
-    let past = volume.as_of(&dbos_text::times::past_utc(time)).await?;
-    if !past.is_held() {
-        cli_console::exit::tell(
-            "the cluster does not hold this moment, so reads fail if it leaves the history",
-        );
-    }
-    Ok(past)
-}
-
-async fn restore_from(volume: &Volume, past: &Volume, path: &str, as_json: bool) -> Result<()> {
-    if let Some(time) = past.stamp().map(dbos_text::times::shown_stamp) {
-        cli_console::exit::tell(format!("restoring the state of {time}"));
-    }
-    if past.find(path).await?.is_none() {
-        return Err(Failure::not_found(format!(
-            "{} did not exist at that time",
-            shown(path)
-        )));
-    }
-    let progress = Progress::new("copied");
-    let restored = volume
-        .restore(past, path, &|bytes| progress.add(0, bytes as u64))
-        .await;
-    drop(progress);
-    let entries = restored?;
-    let noun = if entries == 1 { "entry" } else { "entries" };
-    let text = format!("{} restored: {entries} {noun}", shown(path));
-    report(as_json, json!({"path": path, "entries": entries}), text);
     Ok(())
 }

@@ -46,16 +46,15 @@ pub async fn put(volume: &Volume, args: &PutArgs, path: &str) -> Result<()> {
         Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FILE) => {}
         Err(error) => return Err(error.into()),
     }
-    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let (folder, _) = path.rsplit_once('/').unwrap_or(("", path));
     // What cannot be removed now is for a later one.
     let _ = remove_abandoned(volume, folder).await;
-    let hidden = format!("{folder}/{}", dbfs::hidden_name(name));
     let kind = match args.parallel {
         true => Kind::Parallel,
         false => Kind::Localized,
     };
     let mut interrupts = Interrupts::listen()?;
-    tree.create(&hidden, kind, args.block_size).await?;
+    let hidden = tree.create_partial(path, kind, args.block_size).await?;
     let mut done = 0;
     let mut result = tokio::select! {
         // First: Ctrl-C also ends who writes into a pipe, and what came through that may be half a file.
@@ -63,19 +62,18 @@ pub async fn put(volume: &Volume, args: &PutArgs, path: &str) -> Result<()> {
         () = interrupts.recv() => Err(Failure::interrupted()),
         result = copy(tree, &hidden, input, &mut done) => result,
     };
+    let mut attributes = preserved(&local);
+    let mode = attributes.mode.take().filter(|_| has_attributes);
     if result.is_ok() && has_attributes {
         let set = async {
             let number = volume.resolve(&hidden).await?.number;
-            volume.set_attributes(number, preserved(&local), None).await
+            volume.set_attributes(number, attributes, None).await
         };
         result = set.await.map_err(Failure::from);
     }
     if result.is_ok() {
-        let named = match args.force {
-            true => tree.replace(&hidden, path).await,
-            false => tree.rename(&hidden, path).await,
-        };
-        result = named.map_err(Failure::from);
+        let named = tree.publish(&hidden, path, done as i64, mode, args.force);
+        result = named.await.map_err(Failure::from);
     }
     if result.is_err() {
         // A second signal does not wait for that.
@@ -89,6 +87,10 @@ pub async fn put(volume: &Volume, args: &PutArgs, path: &str) -> Result<()> {
 
 /// Removes what a `put` or `rm` that was killed left in `folder`: a hidden file that nobody has written to for long.
 pub async fn remove_abandoned(volume: &Volume, folder: &str) -> Result<()> {
+    // In a branch, the listing would conflict with every other new name in the directory.
+    if volume.records_reads().await? {
+        return Ok(());
+    }
     let tree = volume.tree();
     let is_old = |time| {
         SystemTime::now()
@@ -149,6 +151,7 @@ async fn copy(tree: &Tree, path: &str, mut input: File, done: &mut usize) -> Res
     let most = file.write_max();
     let mut chunk = Vec::with_capacity(most);
     let mut progress = None;
+    let mut end = 0;
     loop {
         chunk.clear();
         let mut piece = (&mut input).take(most as u64);
@@ -159,16 +162,27 @@ async fn copy(tree: &Tree, path: &str, mut input: File, done: &mut usize) -> Res
         // Not before: the input may be typed on the same terminal.
         let progress = progress.get_or_insert_with(|| spinner("writing"));
         // Another file may have the name by now: what is left of the input is not for that.
-        if *done > 0 && tree.stat(path).await?.file_id != file.file_id {
-            return Err(Failure::new(format!(
-                "{path} was replaced or truncated during the write"
-            )));
+        if *done > 0 {
+            let now = tree.stat(path).await?;
+            if now.file_id != file.file_id || now.size < end {
+                return Err(cut_short(path));
+            }
         }
-        tree.append(path, &chunk).await?;
+        let size = tree.append(path, &chunk).await?;
+        if size < end + chunk.len() as i64 {
+            return Err(cut_short(path));
+        }
+        end = size;
         *done += chunk.len();
         if chunk.len() < most {
             return Ok(());
         }
         progress.set_message(format!("{done} bytes written"));
     }
+}
+
+fn cut_short(path: &str) -> Failure {
+    Failure::new(format!(
+        "{path} was replaced, truncated or rolled back during the write"
+    ))
 }

@@ -112,7 +112,14 @@ impl Copier<'_> {
             for item in &inner {
                 self.directory(item).await?;
             }
-            self.set(number, preserved(&directory.metadata)).await?;
+            // A new directory has its mode and owner already, and any other keeps its own.
+            let times = Changes {
+                mode: None,
+                uid: None,
+                gid: None,
+                ..preserved(&directory.metadata)
+            };
+            self.volume.set_attributes(number, times, None).await?;
             self.progress.add(1, 0);
             pending.extend(inner);
         }
@@ -152,24 +159,21 @@ impl Copier<'_> {
 
     async fn link(&self, item: &Item, first: i64) -> Result<()> {
         let replaces = self.replaces(item).await?;
-        self.name(item, first, replaces).await
+        self.name(self.volume, item, first, replaces).await
     }
 
-    async fn name(&self, item: &Item, number: i64, replaces: bool) -> Result<()> {
+    async fn name(&self, volume: &Volume, item: &Item, number: i64, replaces: bool) -> Result<()> {
         self.progress.add(1, 0);
-        let named = match replaces {
-            true => {
-                self.volume
-                    .graft(number, item.directory, Some(&item.name), self.holder)
-                    .await
-            }
-            false => {
-                self.volume
-                    .link(number, item.directory, &item.name, Some(self.holder))
-                    .await
-            }
-        };
-        Ok(named?)
+        if !replaces {
+            let linked = volume.link(number, item.directory, &item.name, Some(self.holder));
+            return Ok(linked.await?);
+        }
+        if item.metadata.is_file() {
+            let mode = item.metadata.mode() & 0o1777;
+            volume.keep_attributes(number, &item.path, mode).await?;
+        }
+        let grafted = volume.graft(number, item.directory, Some(&item.name), self.holder);
+        Ok(grafted.await?)
     }
 
     /// Copies anything but a directory, and returns the number of the copy.
@@ -194,15 +198,24 @@ impl Copier<'_> {
         let is_staged = streams || replaces;
         let _handle = is_staged.then(|| self.session.hold(new.number));
         let entry = (!is_staged).then_some((item.directory, &*item.name));
-        self.volume.create(entry, new).await?;
+        let stepwise = if streams {
+            Some(self.volume.in_steps(self.session).await?)
+        } else {
+            None
+        };
+        let volume = stepwise.as_ref().map_or(self.volume, |(volume, _)| volume);
+        volume.create(entry, new).await?;
         let mut changes = preserved(&item.metadata);
         if streams {
             let input = File::open(&item.local).map_err(&unreadable)?;
-            changes.size = Some(self.stream(item, input, new.number, piece_max).await?);
+            changes.size = Some(
+                self.stream(volume, item, input, new.number, piece_max)
+                    .await?,
+            );
         }
-        self.set(new.number, changes).await?;
+        volume.set_attributes(new.number, changes, None).await?;
         match is_staged {
-            true => self.name(item, new.number, replaces).await?,
+            true => self.name(volume, item, new.number, replaces).await?,
             false => self.progress.add(1, 0),
         }
         Ok(new.number)
@@ -211,6 +224,7 @@ impl Copier<'_> {
     /// Writes the content, with holes for pieces of zeros. Returns the size.
     async fn stream(
         &self,
+        volume: &Volume,
         item: &Item,
         mut input: File,
         number: i64,
@@ -235,9 +249,7 @@ impl Copier<'_> {
                     offset: Some(offset),
                     data,
                 }];
-                let written = self
-                    .volume
-                    .write((number, kind), &writes, SystemTime::now(), None);
+                let written = volume.write((number, kind), &writes, SystemTime::now(), None);
                 kind = written.await?;
             } else {
                 // The heartbeat runs on this thread.
@@ -258,10 +270,6 @@ impl Copier<'_> {
             block_size: self.args.block_size,
             data: &[],
         }
-    }
-
-    async fn set(&self, number: i64, changes: Changes) -> Result<()> {
-        Ok(self.volume.set_attributes(number, changes, None).await?)
     }
 }
 

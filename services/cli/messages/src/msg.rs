@@ -130,7 +130,7 @@ pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
             Ok(())
         }
         MsgCommand::Unread { json } => {
-            let connection = db::connect_to(target).await?;
+            let connection = db::connect_to_service(target).await?;
             let sql = "SELECT receiver_id, count(*) + coalesce(sum(cardinality(more)), 0) AS unread, \
                        min(sent_at) AS oldest FROM message GROUP BY receiver_id ORDER BY receiver_id";
             service_rows(&connection, sql).await?.print(json)

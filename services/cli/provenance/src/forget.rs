@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::process::Command;
@@ -10,8 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use cli_console::exit::tell;
-use cli_console::output::confirmed;
-use cli_console::{StoreArgs, TargetArgs};
+use cli_console::{StoreArgs, TargetArgs, confirm, require_terminal};
 use dbos_backup::erasures::{self, Recorded};
 use dbos_backup::{Access, Claimant, Location};
 use dbos_cluster::{Target, history};
@@ -28,10 +26,10 @@ pub struct ForgetArgs {
     /// Do not ask
     #[arg(long, short)]
     yes: bool,
-    /// Confirm that the rows which the command calls uncertain are other people's
+    /// Confirm that the rows and dropped tables which the command cannot attribute hold nothing of these people
     #[arg(long)]
     keep_uncertain: bool,
-    /// Succeed even if a bucket or an encrypted store of backups cannot be opened, or another cluster owns a store
+    /// Succeed even if a store of backups is missing, cannot be opened, or belongs to another cluster
     #[arg(long)]
     skip_unreached_backups: bool,
     /// How long to wait for the nodes to rewrite their files
@@ -47,10 +45,9 @@ pub struct ForgetArgs {
 }
 
 pub async fn run(args: ForgetArgs) -> Result<()> {
-    if !args.yes && (args.json || !std::io::stdin().is_terminal()) {
-        return Err(Failure::usage(
-            "an erasure cannot be undone: pass --yes to confirm",
-        ));
+    let action = "erase the personal values of these subjects for good";
+    if !args.yes {
+        require_terminal(&args.target, action)?;
     }
     let mut session = Session::open(&args.target).await?;
     let copies = LocalCopies {
@@ -75,9 +72,7 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
             tell("no live row has personal values of these subjects");
         }
         tell("AS OF, rollback and replay will not reach any time before the erasure");
-        if !confirmed("erase for good?")? {
-            return Err(Failure::new("nothing was erased"));
-        }
+        confirm(&args.target, action)?;
     }
     let report = forget(&mut session, &request).await?;
     warn_of_stores(&report, &copies);
@@ -165,10 +160,14 @@ impl Copies for LocalCopies<'_> {
             if dbos_backup::await_erasures(self.target, store, erasures).await? {
                 return Ok(true);
             }
-            if self.skips_unreached || !self.unreached.borrow().contains_key(Path::new(store)) {
+            if self.skips_unreached {
                 return Ok(false);
             }
-            let remedy = "pass its --key-file and S3 options, or --skip-unreached-backups";
+            let remedy = if self.unreached.borrow().contains_key(Path::new(store)) {
+                "pass its --key-file and S3 options, or --skip-unreached-backups"
+            } else {
+                "this cluster's backups are not there; mount them, or pass --skip-unreached-backups"
+            };
             Err(Failure::new(format!(
                 "{} lacks the erasure: {remedy}",
                 escape::line(store)
@@ -208,14 +207,6 @@ fn print(report: &Report, as_json: bool) {
             "warning: the events of {} stay: the transaction that deleted this row inserted one \
                  of the subject, with other values",
             escape::line(row)
-        ));
-    }
-    for unsearched in &report.unsearched {
-        let table = escape::line(&unsearched.table);
-        let snapshot = escape::line(&unsearched.snapshot);
-        tell(format!(
-            "warning: the snapshot {snapshot} holds the dropped table {table} without marks, so it was \
-             not searched; if it has personal data, run `dbos snapshot rm` and forget again"
         ));
     }
     if as_json {

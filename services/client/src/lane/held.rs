@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicBool;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use super::{Lane, Ticket, forget_if_unknown};
+use super::{Lane, Ticket, forget_if_stale};
 use crate::answer::Rows;
 use crate::connection::{Connection, Params, Prepared, lock};
 use crate::error::Result;
@@ -101,7 +101,7 @@ impl Lane<Lean> {
             Ok(Some(rows)) => return Ok(rows),
             Ok(None) => Some(held.ticket),
             Err(failure) => {
-                forget_if_unknown(&held.connection, sql, &failure);
+                forget_if_stale(&held.connection, sql, &failure);
                 let failure = self.first_failure(&held.ticket, failure);
                 let keeps_ticket = !matches!(failure, Failure::SessionGone(_));
                 self.wait_after(failure, &mut attempts, started).await?;

@@ -1,14 +1,18 @@
-//! Opens a connection as libpq does: with TLS, and with a password or a certificate.
+//! Chooses a connection's settings as libpq does, and logs in with them.
 //!
-//! Left out: `~/.pgpass`, the default files in `~/.postgresql`, revocation lists, encrypted keys
-//! and `sslrootcert=system`.
+//! Left out: `~/.pgpass`, service files, the default files in `~/.postgresql`, revocation lists,
+//! encrypted keys and `sslrootcert=system`.
 
+mod config;
 mod demands;
 mod failure;
-mod text;
+mod keywords;
+pub(crate) mod options;
+mod parameters;
 mod tls;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::MakeTlsConnect;
@@ -18,17 +22,21 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use crate::attribution;
 use crate::error::{Error, LOGIN_REFUSED, Result};
 use crate::stagger::first_success;
-pub use demands::without_inherited_demands;
 pub(crate) use failure::of_attempt;
 use failure::{TLS_FAILED, refused};
-pub(crate) use text::take_parameters;
-pub use text::{url_encode, without_password};
+pub use keywords::{remove_connection_variables, without_inherited_demands};
+pub(crate) use parameters::scheme_of;
+pub use parameters::{
+    Parameters, url_encode, whole_urls, with_parameters, with_setting, without_password,
+};
 use tls::{Mode, Tls};
 
 /// The environment variables from which a [`Login`] takes credentials.
 pub const CREDENTIAL_VARIABLES: [&str; 3] = ["PGPASSWORD", "PGSSLCERT", "PGSSLKEY"];
 
-const TLS_PARAMETERS: [&str; 4] = ["sslmode", "sslrootcert", "sslcert", "sslkey"];
+/// For the whole login, unless `connect_timeout` is longer. A paused server accepts connections
+/// and never responds.
+const TIME_LIMIT: Duration = Duration::from_secs(3);
 
 /// The half of a connection that must be polled while its client is in use.
 pub type Driver = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
@@ -53,72 +61,101 @@ pub struct Login {
     /// All parameters but those of TLS.
     pub config: Config,
     tls: Tls,
-    /// The startup options that name a job, a workflow or a mount. Each connection gets them.
-    attribution: String,
 }
 
 impl Login {
-    /// Parses a URL or a list of `key=value` pairs. `PGPASSWORD`, `PGSSLMODE`, `PGSSLROOTCERT`,
-    /// `PGSSLCERT` and `PGSSLKEY` supply the parameters that it lacks. So do libpq's other
-    /// variables that demand security, and a demand that cannot be met is an error. Of `PGOPTIONS`
-    /// it takes only the [`attribution`]. An error never quotes the text.
+    /// Parses a URL or a list of `key=value` pairs. libpq's variables supply the parameters that
+    /// it lacks. A parameter that this client cannot honour is an error. An error never quotes
+    /// the text.
     pub fn parse(text: &str) -> Result<Self> {
         Self::parse_with(text, |name| std::env::var(name).ok())
     }
 
     /// As [`Login::parse`], with `variable` in place of the environment.
     pub fn parse_with(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
-        let keys = [
-            &TLS_PARAMETERS[..],
-            &demands::PARAMETERS.map(|(key, _)| key),
-        ]
-        .concat();
-        let (rest, given) = text::take_parameters(text, &keys);
-        let mut config: Config = rest.parse().map_err(|error| of_attempt(&error))?;
-        let has_sign = |host: &Host| matches!(host, Host::Tcp(name) if name.contains('@'));
-        if config.get_hosts().iter().any(has_sign) {
-            return Err(Error::environment("write an @ in a password as %40"));
-        }
-        let value = |key: &str| {
-            let in_text = given.iter().rev().find(|(name, _)| name == key);
-            let found = in_text.map(|(_, value)| value.clone());
-            let found = found.or_else(|| variable(&format!("PG{}", key.to_uppercase())));
-            found.filter(|value| !value.is_empty())
-        };
-        let password = task_password(&config, &variable).or_else(|| value("password"));
-        if let Some(password) = password.filter(|_| config.get_password().is_none()) {
+        Self::of(&Parameters::parse(text)?, &variable)
+    }
+
+    pub(crate) fn of(
+        given: &Parameters,
+        variable: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Self> {
+        let mut all = given.clone();
+        all.add_defaults(variable)?;
+        let mut config = config::of(&all)?;
+        if let Some(password) = task_password(&config, variable)
+            && given.get("password").is_none()
+        {
             config.password(password);
+        } else if let Some(password) = all.filled("password") {
+            config.password(password.as_encoded_bytes());
         }
-        let [roots, certificate, key] =
-            ["sslrootcert", "sslcert", "sslkey"].map(|key| value(key).map(PathBuf::from));
-        let mode = match value("sslmode") {
-            Some(mode) => Mode::parse(&mode).map_err(Error::environment)?,
-            None if variable("PGREQUIRESSL").is_some_and(|on| on.starts_with('1')) => Mode::Require,
-            None if roots.is_some() || certificate.is_some() => Mode::Prefer,
-            None if config.get_password().is_some() => Mode::Prefer,
+        let mode = if variable(keywords::REQUIRE_SSL).is_some_and(|on| on.starts_with('1')) {
+            Mode::Require
+        } else if config.get_password().is_some() {
+            Mode::Prefer
+        } else {
             // This spares the clients of a cluster without logins a round trip.
-            None => Mode::Allow,
+            Mode::Allow
         };
-        if mode >= Mode::VerifyCa && roots.is_none() {
-            return Err(Error::environment(
-                "sslmode verify-ca and verify-full need sslrootcert, a file of trusted authorities",
-            ));
+        let tls = Tls::of(&all, mode)?;
+        demands::check(&all, given, &tls)?;
+        config::add_addresses(&mut config, &all, tls.mode >= Mode::Require)?;
+        let mut login = Self { config, tls };
+        if given.get("options").is_some() {
+            let inherited = variable(attribution::VARIABLE).unwrap_or_default();
+            login.add_options(&attribution::of(&inherited));
         }
-        let tls = Tls {
-            mode,
-            roots,
-            certificate,
-            key,
-        };
-        demands::apply(&mut config, &tls, &given, &variable)?;
-        let inherited = variable(attribution::VARIABLE).unwrap_or_default();
-        let given = [&inherited, config.get_options().unwrap_or_default()];
-        let attribution = given.map(attribution::of).join(" ").trim_start().to_owned();
-        Ok(Self {
-            config,
-            tls,
-            attribution,
-        })
+        login.add_options(all.text("options")?.unwrap_or_default());
+        for (setting, name) in keywords::SETTINGS {
+            let value = variable(name).filter(|value| !value.eq_ignore_ascii_case("default"));
+            if let Some(value) = value.filter(|value| !value.is_empty()) {
+                login.add_options(&options::argument(setting, &value));
+            }
+        }
+        Ok(login)
+    }
+
+    /// Appends arguments such as `-c name=value`, which override the earlier ones.
+    pub fn add_options(&mut self, arguments: &str) {
+        let arguments = options::select(arguments, |_| true);
+        if !arguments.is_empty() {
+            let all = format!("{} {arguments}", self.options());
+            self.config.options(all.trim_start());
+        }
+    }
+
+    /// For a command that runs its own statements on tables that the user names. It leaves out the
+    /// settings that change how values are written or what a statement does, such as `DateStyle`.
+    #[must_use]
+    pub fn for_command(self) -> Self {
+        self.without_settings(&options::DIALECT)
+    }
+
+    /// For the procedures of a service. As [`Login::for_command`], and also leaves out
+    /// `search_path` and the timeouts. Settings such as `role` or `dbos.purpose` stay.
+    #[must_use]
+    pub fn for_service(self) -> Self {
+        self.for_command()
+            .without_settings(&options::NOT_FOR_SERVICES)
+    }
+
+    fn without_settings(mut self, names: &[&str]) -> Self {
+        if let Some(all) = self.config.get_options() {
+            let others = options::select(all, |name| !names.contains(&name));
+            self.config.options(others);
+        }
+        self
+    }
+
+    fn options(&self) -> &str {
+        self.config.get_options().unwrap_or_default()
+    }
+
+    /// How long to wait for the whole login.
+    pub fn time_limit(&self) -> Duration {
+        let given = self.config.get_connect_timeout().copied();
+        given.unwrap_or_default().max(TIME_LIMIT)
     }
 
     /// True if it has a password or a certificate.
@@ -148,6 +185,7 @@ impl Login {
         let tls = Tls {
             mode: self.tls.mode,
             roots: self.roots().map(Path::to_owned),
+            hides_host: self.tls.hides_host,
             ..Tls::default()
         };
         tls.config().map_err(refused)
@@ -169,48 +207,15 @@ impl Login {
 
     /// The same login at another node of a cluster.
     pub fn at(&self, host: &str, port: u16) -> Self {
-        let (old, mut config) = (&self.config, Config::new());
+        let mut config = config::without_addresses(&self.config);
         config.host(host).port(port);
-        config.channel_binding(old.get_channel_binding());
-        if let Some(user) = old.get_user() {
-            config.user(user);
-        }
-        if let Some(database) = old.get_dbname() {
-            config.dbname(database);
-        }
-        if let Some(password) = old.get_password() {
-            config.password(password);
-        }
-        if let Some(name) = old.get_application_name() {
-            config.application_name(name);
-        }
-        if let Some(timeout) = old.get_connect_timeout() {
-            config.connect_timeout(*timeout);
-        }
-        let (tls, attribution) = (self.tls.clone(), self.attribution.clone());
-        Self {
-            config,
-            tls,
-            attribution,
-        }
+        let tls = self.tls.clone();
+        Self { config, tls }
     }
 
-    pub(crate) fn act_for_job(&mut self, (pool, id): crate::attribution::Job) {
-        self.attribution = crate::attribution::with_job(&self.attribution, pool, id);
-    }
-
-    pub(crate) fn act_for_mount(&mut self, mount: i64) {
-        self.attribution += &format!(" -c dbos.mount={mount}");
-    }
-
-    /// The parameters with the attribution among their options.
-    pub(crate) fn attributed(&self) -> Config {
-        let mut config = self.config.clone();
-        if !self.attribution.is_empty() {
-            let own = self.config.get_options().unwrap_or_default();
-            config.options(format!("{} {own}", self.attribution));
-        }
-        config
+    pub(crate) fn act_for_job(&mut self, (pool, id): attribution::Job) {
+        let options = attribution::with_job(self.options(), pool, id);
+        self.config.options(options);
     }
 
     /// Connects and logs in.
@@ -224,11 +229,10 @@ impl Login {
 
     /// The future is large. Behind `dyn`, its code is compiled here and not in each caller.
     fn connect_boxed(&self) -> futures::future::BoxFuture<'_, Result<(Client, Driver)>> {
-        Box::pin(self.connect_attributed())
+        Box::pin(self.dial())
     }
 
-    pub(crate) async fn connect_attributed<D: Dial>(&self) -> Result<D> {
-        let config = &self.attributed();
+    pub(crate) async fn dial<D: Dial>(&self) -> Result<D> {
         let hosts = self.config.get_hosts();
         let is_unix = !hosts.is_empty() && hosts.iter().all(|host| matches!(host, Host::Unix(_)));
         let (first, second) = match self.tls.mode {
@@ -239,14 +243,14 @@ impl Login {
             _ => (SslMode::Require, None),
         };
         // In boxes, because the state of a handshake would make every caller's future large.
-        let error = match Box::pin(self.attempt(config, first)).await {
+        let error = match Box::pin(self.attempt(first)).await {
             Ok(connected) => return Ok(connected),
             Err(error) => error,
         };
         let Some(second) = second.filter(|_| self.may_change_encryption(&error)) else {
             return Err(error);
         };
-        match Box::pin(self.attempt(config, second)).await {
+        match Box::pin(self.attempt(second)).await {
             // The first error is the informative one if the server rejects the second choice.
             Err(later) if later.sqlstate().is_none_or(|code| code == TLS_FAILED) => Err(error),
             Err(later) if second == SslMode::Disable && later.sqlstate() == Some(LOGIN_REFUSED) => {
@@ -267,12 +271,12 @@ impl Login {
         }
     }
 
-    async fn attempt<D: Dial>(&self, config: &Config, mode: SslMode) -> Result<D> {
+    async fn attempt<D: Dial>(&self, mode: SslMode) -> Result<D> {
         let connector = match mode {
             SslMode::Disable => Tls::default().connector(),
             _ => self.tls.connector(),
         };
-        let mut config = config.clone();
+        let mut config = self.config.clone();
         config.ssl_mode(mode);
         D::dial(config, connector.map_err(refused)?).await
     }
@@ -288,7 +292,7 @@ pub async fn cancel(token: &CancelToken) -> Result<()> {
 
 /// The password of a task's login, if `config` names that login. It outranks `PGPASSWORD`, which a
 /// task inherits from its submitter.
-fn task_password(config: &Config, variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+fn task_password(config: &Config, variable: &dyn Fn(&str) -> Option<String>) -> Option<String> {
     let user = variable("DBOS_TASK_USER")?;
     let password = variable("DBOS_TASK_PASSWORD")?;
     (config.get_user() == Some(&user) && !password.is_empty()).then_some(password)
@@ -338,13 +342,36 @@ mod tests {
     }
 
     #[test]
-    fn every_node_gets_the_attribution_and_no_other_inherited_option() {
+    fn own_options_replace_the_variable_but_for_the_attribution() {
         let options = "-c search_path=x -c dbos.job=0/7";
         let variable = |name: &str| (name == "PGOPTIONS").then(|| options.to_owned());
-        let login = Login::parse_with("host=h options=--dbos.workflow=w", variable).unwrap();
-        let config = login.at("i", 1).attributed();
-        let expected = "-c dbos.job=0/7 --dbos.workflow=w ";
-        assert_eq!(config.get_options(), Some(expected));
+        let of = |text| Login::parse_with(text, variable).unwrap();
+        assert_eq!(of("host=h").options(), options);
+        let own = of("host=h options=--dbos.workflow=w");
+        assert_eq!(own.options(), "-c dbos.job=0/7 --dbos.workflow=w");
+    }
+
+    #[test]
+    fn another_node_gets_every_parameter() {
+        let others = "user=u password=p dbname=d options=-crole=r application_name=a \
+            connect_timeout=9 tcp_user_timeout=1500 keepalives=0 keepalives_idle=4 \
+            keepalives_interval=5 keepalives_count=6 target_session_attrs=primary \
+            channel_binding=require sslnegotiation=direct load_balance_hosts=random \
+            sslmode=require sslsni=0 sslcompression=0 client_encoding=utf-8";
+        let of = |address| Login::parse_with(&format!("{address} {others}"), |_| None).unwrap();
+        let first = of("host=h hostaddr=127.0.0.1 port=1");
+        assert_eq!(first.at("i", 2), of("host=i port=2"));
+        let timeout = first.config.get_tcp_user_timeout();
+        assert_eq!(timeout, Some(&Duration::from_millis(1500)));
+    }
+
+    #[test]
+    fn a_service_keeps_the_identity_and_leaves_out_the_dialect() {
+        let text = "host=h options='--Search-Path=x -c role=r -cDateStyle=DMY -c app.tenant=7'";
+        let variable = |name: &str| (name == "PGTZ").then(|| "Asia/Tokyo".to_owned());
+        let login = Login::parse_with(text, variable).unwrap().for_command();
+        assert_eq!(login.options(), "--Search-Path=x -c role=r -c app.tenant=7");
+        assert_eq!(login.for_service().options(), "-c role=r -c app.tenant=7");
     }
 
     #[test]
@@ -354,6 +381,12 @@ mod tests {
             ("postgres://a:s3cret@h?sslmode=verify-ca", "sslrootcert"),
             ("postgres://a:s3cret@h?sslcrl=x", "sslcrl"),
             ("postgres://a:x@s3cret@h", "%40"),
+            ("postgres://a:s3cret/x@h", "%2F"),
+            ("postgres://a:s3cret%@h", "%25"),
+            ("postgres://h:1?password=s3cret&user=a@b", "%40"),
+            ("postgres://a:s3cret@h?service=x", "service"),
+            ("postgres://a:s3cret@h?client_encoding=LATIN1", "LATIN1"),
+            ("user=a password=s3cret", "no host"),
         ] {
             let error = Login::parse_with(text, |_| None).unwrap_err().to_string();
             assert!(

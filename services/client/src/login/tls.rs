@@ -16,6 +16,9 @@ use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::parameters::Parameters;
+use crate::error::Error;
+
 /// A bundle of all public authorities has about a quarter of this.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -55,9 +58,35 @@ pub struct Tls {
     pub certificate: Option<PathBuf>,
     /// `None`: the key is in the certificate's file.
     pub key: Option<PathBuf>,
+    /// The handshake does not name the host (`sslsni=0`).
+    pub hides_host: bool,
 }
 
 impl Tls {
+    /// `default` is the mode if the parameters name neither a mode nor a file.
+    pub fn of(all: &Parameters, default: Mode) -> Result<Self, Error> {
+        let file = |key| all.filled(key).map(PathBuf::from);
+        let roots = file("sslrootcert");
+        let certificate = file("sslcert");
+        let mode = match all.text("sslmode")? {
+            Some(mode) => Mode::parse(mode).map_err(Error::environment)?,
+            None if roots.is_some() || certificate.is_some() => default.max(Mode::Prefer),
+            None => default,
+        };
+        if mode >= Mode::VerifyCa && roots.is_none() {
+            return Err(Error::environment(
+                "sslmode verify-ca and verify-full need sslrootcert, a file of trusted authorities",
+            ));
+        }
+        Ok(Self {
+            mode,
+            roots,
+            certificate,
+            key: file("sslkey"),
+            hides_host: all.text("sslsni")?.is_some_and(|on| !on.starts_with('1')),
+        })
+    }
+
     pub fn connector(&self) -> Result<MakeRustlsConnect, String> {
         self.config().map(MakeRustlsConnect::new)
     }
@@ -83,6 +112,7 @@ impl Tls {
                 config.map_err(|error| invalid("sslcert", path, error))?
             }
         };
+        config.enable_sni = !self.hides_host;
         config.resumption = Resumption::disabled();
         config.alpn_protocols = vec![b"postgresql".to_vec()];
         Ok(config)

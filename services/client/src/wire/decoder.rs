@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use crate::answer::Cell;
 use crate::error::Error;
-use crate::retry::classify;
+use crate::retry::classify_response;
 
 /// The type of a pushed result, and of the client's messages about such results.
 pub const PUSH_MESSAGE: u8 = b'w';
@@ -231,7 +231,7 @@ fn error_of(mut body: &[u8]) -> Option<(Error, bool)> {
     };
     let code = field(b'C')?;
     let position = field(b'P').and_then(|position| position.parse().ok());
-    let error = Error::new(classify(code), field(b'M')?).sqlstate_is(code);
+    let error = Error::new(classify_response(code, field(b'R')), field(b'M')?).sqlstate_is(code);
     let error = error.with_details(field(b'D'), field(b'H'), position);
     Some((error, matches!(field(b'V'), Some("FATAL" | "PANIC"))))
 }

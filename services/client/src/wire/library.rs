@@ -16,7 +16,7 @@ use super::{OFFER, Stream, Wire, WireError, driver};
 use crate::connection::Params;
 use crate::error::{Error, Result};
 use crate::login::Dial;
-use crate::retry::classify;
+use crate::retry::classify_response;
 use crate::target::Endpoint;
 
 pub struct Library {
@@ -58,7 +58,8 @@ impl Library {
 impl From<tokio_postgres::Error> for WireError {
     fn from(error: tokio_postgres::Error) -> Self {
         if let Some(answer) = error.as_db_error() {
-            return Self::Server(Error::from_server(classify(answer.code().code()), answer));
+            let class = classify_response(answer.code().code(), answer.routine());
+            return Self::Server(Error::from_server(class, answer));
         }
         match error.source() {
             _ if error.is_closed() => Self::Closed(error.to_string()),

@@ -79,3 +79,26 @@ async fn call_rows_gives_the_values_and_errors_of_call() {
         assert_eq!(inserted, Vec::from_iter(0..100));
     }
 }
+
+#[tokio::test]
+async fn a_statement_is_prepared_again_when_its_columns_change() {
+    const SQL: &str = "UPDATE t SET n = n + 1 WHERE k = 1 RETURNING *";
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let client = engine.client().await.unwrap();
+        let schema = "CREATE TABLE t (k int4 PRIMARY KEY, n int4); INSERT INTO t VALUES (1, 0)";
+        client.script(schema).await.unwrap();
+        for round in 0..3 {
+            let calls = join_all([(); 3].map(|()| client.call(1, SQL, &[]))).await;
+            for rows in calls {
+                assert_eq!(rows.unwrap()[0].len(), 2 + round);
+            }
+            let lean = client.call_rows(1, SQL, &[]).await.unwrap();
+            assert_eq!(lean.field::<i32>(0, 1).unwrap() as usize, 4 * (round + 1));
+            let read = client.read(1, "SELECT * FROM t WHERE k = 1", &[]).await;
+            assert_eq!(read.unwrap()[0].len(), 2 + round);
+            let change = format!("ALTER TABLE t ADD COLUMN c{round} int4");
+            client.script(&change).await.unwrap();
+        }
+    }
+}

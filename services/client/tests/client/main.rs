@@ -3,6 +3,7 @@
 mod at_most_once;
 mod call_rows;
 mod fake_kernel;
+mod libpq;
 mod range_leases;
 mod read_cache;
 mod release;

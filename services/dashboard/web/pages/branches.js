@@ -20,6 +20,14 @@ const CHANGE = {
     badge(action, /^(delete|drop)/.test(action) ? "bad" : /^(insert|create)/.test(action) ? "good" : "busy"),
 };
 
+/** @type {Column} */
+const TABLE_OR_FILE = {
+  title: "Table or file",
+  kind: "text",
+  cell: (row) =>
+    format.printable(row.path === null ? row.table_name : `${row.path} of ${row.user_name}`),
+};
+
 /** @returns {Page} */
 export function branchesPage() {
   const branches = listPanel("Branches", {
@@ -106,18 +114,32 @@ function conflictPanel(name) {
     params: (offset) => [name, offset],
     options: OPTIONS,
     columns: [
-      {
-        title: "Table or file",
-        kind: "text",
-        cell: (row) =>
-          format.printable(row.path === null ? row.table_name : `${row.path} of ${row.user_name}`),
-      },
+      TABLE_OR_FILE,
       textColumn("Reason", "reason"),
       { title: "At the base", kind: "text", cell: (row) => code(row.base_row) },
       { title: "In the branch", kind: "text", cell: (row) => code(row.branch_row) },
       { title: "On the trunk", kind: "text", cell: (row) => code(row.trunk_row) },
     ],
     empty: empty("The trunk has changed nothing that the branch has changed."),
+  });
+}
+
+/**
+ * Only the branch of a review has inputs.
+ * @param {string} name
+ * @returns {View}
+ */
+function inputPanel(name) {
+  if (!query("branches/inputs", [name, 0], OPTIONS).rows?.length) return nothing;
+  return listPanel("Inputs that have changed since", {
+    query: "branches/inputs",
+    params: (offset) => [name, offset],
+    options: OPTIONS,
+    columns: [
+      TABLE_OR_FILE,
+      { title: "Key", kind: "text", cell: (row) => code(row.key) },
+      textColumn("Reason", "reason"),
+    ],
   });
 }
 
@@ -211,6 +233,13 @@ export function branchPage() {
     section: "branches",
     trail: [link("Branches", "branches")],
     actions: [merge, drop],
-    body: [objects, ...rowPanels(name), ...filePanels(name), effects, conflictPanel(name)],
+    body: [
+      objects,
+      ...rowPanels(name),
+      ...filePanels(name),
+      effects,
+      inputPanel(name),
+      conflictPanel(name),
+    ],
   };
 }

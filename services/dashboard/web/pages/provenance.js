@@ -12,6 +12,7 @@ import { consumersPanel } from "./consumers.js";
 
 /** The queries return one more, which shows that edges are left out. */
 const EDGES_SHOWN = 200;
+const PARTIAL = "Paths through tables below the capture level “reads” are not shown.";
 /** @type {QueryOptions} */
 const SCAN = { every: 10_000, pace: "scan", presentOnly: true };
 /** @type {[string, string][]} */
@@ -33,10 +34,11 @@ function graphPanel(node, direction) {
   const draw = (/** @type {Row[]} */ edges) => [
     lineage(edges.slice(0, EDGES_SHOWN), isUpstream),
     edges.length > EDGES_SHOWN ? note : nothing,
+    html`<p class="note">${PARTIAL}</p>`,
   ];
   const source = query(`provenance/${direction}`, [node, param("within")], SCAN);
   return panel(isUpstream ? "Upstream" : "Downstream", source, draw, {
-    empty: empty(`No retained event leads ${isUpstream ? "to" : "from"} here.`),
+    empty: empty(`No retained event leads ${isUpstream ? "to" : "from"} here. ${PARTIAL}`),
   });
 }
 

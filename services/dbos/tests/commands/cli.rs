@@ -170,7 +170,7 @@ fn where_clusters_are_described_is_named() {
     let cluster = folder.path().canonicalize().unwrap().join("here/dbos/half");
     std::fs::create_dir_all(&cluster).unwrap();
     std::fs::write(cluster.join(".dbos-cluster"), "0").unwrap();
-    let destroy = ["cluster", "destroy", "--name", "half"];
+    let destroy = ["cluster", "destroy", "--name", "half", "--yes"];
     let destroyed = asked(Some("here"), folder.path(), &destroy);
     assert!(destroyed.contains(cluster.to_str().unwrap()), "{destroyed}");
     assert!(!cluster.exists());

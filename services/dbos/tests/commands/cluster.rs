@@ -233,7 +233,7 @@ fn destroy_leaves_no_process_and_nothing_of_others() {
     let mark = data.path().join(".dbos-cluster");
     let own = std::fs::read_to_string(&mark).unwrap();
     std::fs::write(&mark, "somebody else's").unwrap();
-    let refused = cluster.dbos(&["cluster", "destroy"]).unwrap_err();
+    let refused = cluster.dbos(&["cluster", "destroy", "--yes"]).unwrap_err();
     let refused = refused.to_string();
     assert!(refused.contains("is not removed"), "{refused}");
     assert!(data.path().join("node-1/data").exists());
@@ -241,7 +241,7 @@ fn destroy_leaves_no_process_and_nothing_of_others() {
 
     std::fs::write(&mark, own).unwrap();
     std::fs::write(data.path().join("letter"), "mine").unwrap();
-    cluster.dbos(&["cluster", "destroy"]).unwrap();
+    cluster.dbos(&["cluster", "destroy", "--yes"]).unwrap();
     // A zombie has given back its ports and files; its parent may not have looked yet.
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     assert!(

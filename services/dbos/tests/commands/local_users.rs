@@ -146,40 +146,22 @@ fn a_new_cluster_admits_only_its_own_user_root_and_its_tasks() {
 }
 
 #[test]
-fn a_cluster_of_an_earlier_release_stays_open_until_it_is_closed() {
+fn a_cluster_from_before_the_owner_check_is_closed_too() {
     let site = Site::new("--nodes 1 --partitions 1");
-    let is_open = || site.json("cluster status")["allow_local_users"] == true;
-    assert!(!is_open());
     site.run("down");
     let stamp = site.path("dbos/default/node-1/data/NODE");
     let released = std::fs::read_to_string(&stamp)
         .unwrap()
         .replace("owner-check 1\n", "");
     std::fs::write(&stamp, released).unwrap();
-    let config = site.path("dbos/default/node-1/config.toml");
-    let before = std::fs::read_to_string(&config).unwrap();
-    assert!(
-        !before.contains("\nallow_local_users"),
-        "an earlier release refuses the key"
-    );
+    let directory = site.path("dbos/default");
+    std::fs::set_permissions(&directory, PermissionsExt::from_mode(0o755)).unwrap();
 
-    let warning = site.output("cluster up").stderr;
-    assert!(
-        warning.contains("`dbos up --allow-local-users=false`"),
-        "{warning}"
-    );
-    assert_eq!(std::fs::read_to_string(&config).unwrap(), before);
-    site.run("cluster add");
-    let reports_owner = |port| logins(port)[0].contains("dbos.unix_owner");
-    let ports = [site.0.port(), site.0.port() + 1];
-    assert_eq!((is_open(), ports.map(reports_owner)), (true, [false; 2]));
-
-    site.run("down");
-    assert_eq!(
-        site.output("cluster up --allow-local-users=false").stderr,
-        ""
-    );
-    assert_eq!((is_open(), ports.map(reports_owner)), (false, [true; 2]));
+    assert_eq!(site.output("cluster up").stderr, "");
+    assert_eq!(site.json("cluster status")["allow_local_users"], false);
+    assert!(logins(site.0.port())[0].contains("dbos.unix_owner"));
+    let mode = std::fs::metadata(&directory).unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o700);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Nodes that are added and removed by commands that come to no good end, and by those that go on with them.
 
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -60,7 +61,7 @@ fn what_was_interrupted_is_brought_to_its_end() {
     cluster.dbos(&["cluster", "kill", "5"]).unwrap();
     std::fs::write(&description, before).unwrap();
     let error = cluster.dbos(&["cluster", "add"]).unwrap_err().to_string();
-    assert!(error.contains("`dbos cluster remove 5"), "{error}");
+    assert!(error.contains("`dbos cluster rm 5"), "{error}");
     assert!(folder(&cluster).join("node-5/data").exists(), "{error}");
     let output = cluster.dbos(&["cluster", "remove", "5"]).unwrap();
     assert!(output.contains("node 5 is removed"), "{output}");
@@ -72,6 +73,28 @@ fn what_was_interrupted_is_brought_to_its_end() {
     let listed = cluster.dbos(&["cluster", "list", "--json"]).unwrap();
     let listed: Value = serde_json::from_str(&listed).unwrap();
     assert_eq!(listed["url"], cluster.url(2));
+}
+
+#[test]
+fn a_dead_node_is_started_beside_the_command_that_waits_for_it() {
+    let cluster = LocalCluster::start(&["--nodes", "5", "--partitions", "1"]).unwrap();
+    for (leaving, dead, remedy) in [
+        ("1", &["4", "5"][..], &["cluster", "up"][..]),
+        ("2", &["5"], &["cluster", "restart", "5"]),
+    ] {
+        for node in dead {
+            cluster.dbos(&["cluster", "kill", node]).unwrap();
+        }
+        let mut command = cluster.command(&["cluster", "rm", leaving]);
+        let mut removing = command.stderr(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(removing.stderr.take().unwrap()).lines();
+        let told = lines.next().expect("the command waits").unwrap();
+        let advice = "is not running, and `dbos cluster up";
+        assert!(told.contains(advice), "{told}");
+        cluster.dbos(remedy).unwrap();
+        assert!(removing.wait().unwrap().success(), "{remedy:?}");
+    }
+    assert_eq!(nodes(&cluster), "3 4 5");
 }
 
 #[test]

@@ -9,9 +9,9 @@ use std::process::Output;
 use serde_json::Value;
 use testkit::LocalCluster;
 
-/// ESC, BEL, CR, DEL and the one-character form of `ESC [`.
-const HOSTILE: &str = "a\x1b[31m\x07\r\x7f\u{9b}z";
-const ESCAPED: &str = r"a\x1B[31m\x07\r\x7F\u009Bz";
+/// ESC, BEL, CR, DEL, the one-character form of `ESC [`, and the override from right to left.
+const HOSTILE: &str = "a\x1b[31m\x07\r\x7f\u{9b}\u{202e}z";
+const ESCAPED: &str = r"a\x1B[31m\x07\r\x7F\u009B\u202Ez";
 
 #[test]
 fn output_is_escaped_and_complete() {
@@ -21,6 +21,7 @@ fn output_is_escaped_and_complete() {
     }
     local_files_may_have_any_name(&cluster);
     control_characters_are_escaped_except_in_json_and_cat(&cluster);
+    a_value_adds_no_line_to_an_error_or_a_notice(&cluster);
     each_message_is_one_distinct_line(&cluster);
     a_full_disk_or_a_closed_pipe_fails_every_command(&cluster);
 }
@@ -110,6 +111,7 @@ fn control_characters_are_escaped_except_in_json_and_cat(cluster: &LocalCluster)
             &format!("DO $$ BEGIN RAISE NOTICE '{HOSTILE}'; END $$"),
         ],
         &["sql", "-f", &missing],
+        &["cluster", "rollback", "--to", "1s", "--table", HOSTILE],
     ] {
         let Output { stdout, stderr, .. } = run(cluster, args);
         let printed = String::from_utf8([stdout, stderr].concat()).unwrap();
@@ -129,6 +131,31 @@ fn control_characters_are_escaped_except_in_json_and_cat(cluster: &LocalCluster)
         let rows = cluster.dbos(args).unwrap();
         let exact = |line| serde_json::from_str::<Value>(line).unwrap()[key] == HOSTILE;
         assert!(rows.lines().any(exact), "{args:?}: {rows:?}");
+    }
+}
+
+fn a_value_adds_no_line_to_an_error_or_a_notice(cluster: &LocalCluster) {
+    const FORGED: &str = "x\nhint: forged";
+    let value = r"E'x\nhint: forged'";
+    let notice = format!("DO $$ BEGIN RAISE NOTICE '%', {value} USING DETAIL = {value}; END $$");
+    let duplicate = format!(
+        "CREATE TABLE forged (k text PRIMARY KEY); INSERT INTO forged VALUES ({value}), ({value})"
+    );
+    for args in [
+        &["sql", "-c", &notice][..],
+        &["sql", "-c", &duplicate],
+        &["fs", "cat", FORGED],
+        &["queue", "show", FORGED],
+        &["branch", "rm", FORGED],
+        &[
+            "cluster", "rollback", "--yes", "--to", "1ms", "--table", FORGED,
+        ],
+        &["cluster", "kill", FORGED],
+        &[FORGED],
+    ] {
+        let stderr = String::from_utf8(run(cluster, args).stderr).unwrap();
+        assert!(!stderr.is_empty(), "{args:?}");
+        assert!(!stderr.contains(FORGED), "{args:?}: {stderr}");
     }
 }
 

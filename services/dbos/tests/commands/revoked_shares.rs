@@ -1,4 +1,4 @@
-//! A revoked share does not open the past, and a rollback says that it has brought one back.
+//! A revoked share does not open the past, and a rollback does not bring it back.
 
 use serde_json::{Value, json};
 use testkit::Home;
@@ -36,7 +36,7 @@ async fn counts_at(client: &Client, stamp: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_revoked_share_closes_the_past_and_a_rollback_names_it() {
+async fn a_revoked_share_closes_the_past_and_stays_revoked_in_a_rollback() {
     let home = Home::new();
     home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "2"]);
     home.dbos(&["install", "--access-rules"]);
@@ -85,19 +85,54 @@ async fn a_revoked_share_closes_the_past_and_a_rollback_names_it() {
     assert_eq!(counts_at(&bob, &shared).await, "00000");
     assert_eq!(counts_at(&ann, &shared).await, "11111");
 
-    let ended = home.output(&["cluster", "rollback", "--yes", "--json", "--to", &shared]);
-    let warning = "role bob has the right `read` to the files of ann again";
-    assert!(ended.stderr.contains(warning), "{ended:?}");
-    let share = |kind: &str, name: &str, privilege: &str| {
-        let role = "bob";
-        json!({"kind": kind, "name": name, "role": role, "privilege": privilege})
+    let roll_back = |options: &[&str]| -> Value {
+        let command = ["cluster", "rollback", "--yes", "--json", "--to", &shared];
+        home.dbos(&[&command, options].concat()).parse().unwrap()
     };
-    let restored = json!([
-        share("files", "ann", "read"),
-        share("job", job, "read"),
-        share("queue", "q", "peek"),
-        share("topic", "t", "peek"),
-    ]);
-    let report: Value = ended.stdout.parse().unwrap();
-    assert_eq!(report["restored_shares"], restored);
+    let counts = async |client: &Client| {
+        let mut counts = String::new();
+        for read in READS {
+            counts += &query(client, &read.replace('@', "")).await;
+        }
+        counts
+    };
+    let kept = roll_back(&[])["kept"].take();
+    let kept = kept.as_array().unwrap();
+    for (kind, name, right) in [
+        ("files", "ann", "read"),
+        ("job", job, "read"),
+        ("queue", "q", "peek"),
+        ("topic", "t", "peek"),
+    ] {
+        let change = format!("bob does not get {right} back");
+        let entry = json!({"kind": kind, "name": name, "change": change});
+        assert!(kept.contains(&entry), "{entry} in {kept:?}");
+    }
+    assert_eq!(kept.len(), 4, "{kept:?}");
+    // The table `reader` has no rule, so its row returns.
+    assert_eq!(counts(&bob).await, "00001");
+    assert_eq!(counts(&ann).await, "11111");
+    assert_eq!(
+        query(&admin, "SELECT count(*) FROM sched.output_reader").await,
+        "0"
+    );
+    home.dbos(&["cluster", "check"]);
+
+    assert_eq!(roll_back(&["--restore-access"])["kept"], json!([]));
+    assert_eq!(counts(&bob).await, "11111");
+
+    // A private mode stays too.
+    let close = "UPDATE directory SET mode = 16832, revision = 1 WHERE name = 'secret'";
+    query(&admin, close).await;
+    let entry = json!({"kind": "files", "name": "ann", "change": "/secret stays private"});
+    assert_eq!(roll_back(&[])["kept"], json!([entry]));
+    assert_eq!(counts(&bob).await, "11101");
+    let open = "UPDATE directory SET mode = 16877 WHERE name = 'secret'";
+    query(&admin, open).await;
+    let opened = query(&admin, "SELECT stamp FROM dbos.clock").await;
+    query(&admin, close).await;
+    let restored = as_ann(&format!("fs restore /secret --json --to {opened}"));
+    let restored: Value = restored.parse().unwrap();
+    assert_eq!(restored["kept_private"], json!(["/secret"]));
+    assert_eq!(counts(&bob).await, "11101");
 }

@@ -67,7 +67,16 @@ fn restore_brings_back_a_file_or_a_tree(system: &FileSystem) {
     assert_eq!((restored.len(), restored.mode()), (100, 0o100_755));
     assert_eq!(read(mount.join("t/new")), "new");
 
-    system.run(&["restore", "/t", "--to", &stamp]);
+    let refusal = system.refuse(&["restore", "/t", "--to", &stamp]);
+    for loss in ["remove: /t/new", "replace: /t/bin/deep/large", "--yes"] {
+        assert!(refusal.contains(loss), "{refusal}");
+    }
+    assert_eq!(read(mount.join("t/new")), "new");
+    system.run(&["restore", "/t", "--to", &stamp, "--yes"]);
+    // A file that has become private since stays so.
+    let private = mount.join("t/empty");
+    assert_eq!(fs::metadata(&private).unwrap().mode(), 0o100_600);
+    set_mode(private, 0o640);
     assert_eq!(tree::describe(&mount.join("t")), before);
     system.check();
     system.run(&["rm", "-r", "/t"]);

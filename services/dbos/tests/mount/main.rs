@@ -10,6 +10,7 @@ mod commands;
 mod costs;
 mod direct;
 mod failures;
+mod going_back;
 mod habits;
 mod harness;
 mod history;

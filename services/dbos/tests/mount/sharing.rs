@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Read};
+use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::Path;
 use std::process::Stdio;
 
 use serde_json::Value;
 use testkit::LocalCluster;
 
-use crate::harness::{FileSystem, LARGE, MountPoint, can_mount, public_dir, text};
+use crate::harness::{FileSystem, LARGE, MountPoint, can_mount, public_dir, set_mode, text};
 
 #[test]
 fn a_mount_of_a_secure_cluster_has_the_rights_of_its_role() {
@@ -49,8 +50,23 @@ fn a_mount_of_a_secure_cluster_has_the_rights_of_its_role() {
     let mut watch = watch.spawn().unwrap();
     assert!(next_line(&mut watch.stderr).contains("watching /"));
     files.run(&["mkdir", "/of-another-tree"]);
+    let mut private = fs::DirBuilder::new();
+    private.mode(0o700).create(own.join("private")).unwrap();
+    fs::write(own.join("private/file"), "x").unwrap();
+    fs::remove_dir_all(own.join("private")).unwrap();
     fs::create_dir(own.join("seen")).unwrap();
     assert!(next_line(&mut watch.stdout).ends_with("created /seen"));
+
+    // The reader's caches end when a directory further up becomes private.
+    fs::create_dir(own.join("seen/inner")).unwrap();
+    fs::write(own.join("seen/inner/file"), "open").unwrap();
+    let open = fs::File::open(reader.join("seen/inner/file")).unwrap();
+    assert_eq!(open.read_at(&mut [0; 9], 0).unwrap(), 4);
+    set_mode(own.join("seen"), 0o700);
+    assert!(!reader.join("seen").exists());
+    assert!(open.read_at(&mut [0; 9], 0).is_err());
+    drop(open);
+    files.run(&["check", "--target", &bob]);
 
     files.run(&["share", "bob", "--write", "--target", &ann]);
     let writer = files.mount_with(&as_bob);

@@ -67,10 +67,8 @@ fn assert_shares_queues_and_topics_work(home: &Home) {
     run_as(home, "ann", &["queue", "redrive", "work"]);
     assert_eq!(run_as(home, "bob", &receive), "poison");
 
-    // The group has read `one`. The topic keeps three messages, so it now loses `two`.
-    for text in ["four", "five"] {
-        home.dbos(&["topic", "publish", "news", text]);
-    }
+    // The topic keeps three messages. The group has read `one`, and holds the others back.
+    home.dbos(&["topic", "publish", "news", "four"]);
     let group = [
         "topic",
         "subscribe",
@@ -80,10 +78,10 @@ fn assert_shares_queues_and_topics_work(home: &Home) {
         "--drain",
         "--raw",
     ];
-    assert_eq!(home.dbos(&group), "three\nfour\nfive\n");
+    assert_eq!(home.dbos(&group), "two\nthree\nfour\n");
     assert_eq!(
         value(home, "SELECT sum(missed)::int4 FROM mq.topic_cursor"),
-        1
+        0
     );
     home.dbos(&["fs", "check"]);
 }

@@ -49,6 +49,7 @@ fn restored(archive: &str) -> Home {
     home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "3"]);
     home.dbos(&["backup", "verify", backup]);
     home.dbos(&["backup", "restore", backup]);
+    home.dbos(&["backup", "release"]);
     home
 }
 
@@ -228,6 +229,7 @@ fn a_backup_of_a_cluster_of_release_46ffae7_is_restored_into_another_shape() {
     home.dbos(&["cluster", "destroy", "--yes"]);
     home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "3"]);
     home.dbos(&["backup", "restore", backup]);
+    home.dbos(&["backup", "release"]);
     assert_tables_are_whole(&home, 10);
     assert_user_schema_works(&home);
     home.dbos(&["install"]);

@@ -33,6 +33,19 @@ fn assert_definitions_work(home: &Home) {
     }
 }
 
+fn assert_undo_knows_when_notes_began(home: &Home) {
+    let undo = |since: &str| {
+        let line = format!("provenance undo --workflow none --since {since} --dry-run");
+        home.output(&line.split(' ').collect::<Vec<_>>())
+    };
+    let before = undo("1d");
+    assert_eq!(before.code, Some(1), "{before:?}");
+    assert!(before.stderr.contains("cluster's upgrade"), "{before:?}");
+    let now = "SELECT replace(clock_timestamp()::text, ' ', 'T')";
+    let after = undo(&answer(home, "dbos", "dbos", now));
+    assert_eq!(after.code, Some(0), "{after:?}");
+}
+
 #[test]
 fn a_cluster_of_release_e5c75c87_opens_and_migrates() {
     let home = unpack(ARCHIVE);
@@ -42,6 +55,24 @@ fn a_cluster_of_release_e5c75c87_opens_and_migrates() {
     assert_eq!(value(&home, in_snapshot), 40);
     assert_definitions_work(&home);
     assert_everything_works(&home);
+    assert_undo_knows_when_notes_began(&home);
+
+    // The commands call procedures that the base of this branch lacks.
+    let local = home.path().join("note");
+    std::fs::write(&local, "new\n").unwrap();
+    home.dbos(&["branch", "create", "old", "--from", "kept"]);
+    home.dbos(&[
+        "fs",
+        "put",
+        "--branch",
+        "old",
+        local.to_str().unwrap(),
+        "/note",
+    ]);
+    assert_eq!(
+        home.dbos(&["fs", "cat", "--branch", "old", "/note"]),
+        "new\n"
+    );
 }
 
 #[test]

@@ -17,3 +17,4 @@ $$;
 
 CREATE TABLE directory (inode text, user_name text, parent text, name text, is_alias bool);
 CREATE FUNCTION provenance.live_files() RETURNS SETOF directory LANGUAGE sql STABLE AS 'SELECT * FROM directory';
+CREATE FUNCTION provenance.accepts_partial() RETURNS bool LANGUAGE sql AS 'SELECT true';

@@ -1,7 +1,8 @@
 //! The archive as one caller may see it during one statement.
 //!
 //! The kernel decides: the caller's own connection reports its privileges, and each table is
-//! filtered by them. A grant or a revocation thus applies to old events too, as in the kernel.
+//! filtered by them. As in the kernel, a revocation hides old events too, and a grant opens only
+//! the later ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -81,56 +82,109 @@ pub(crate) struct Snapshot {
 
 #[derive(Debug, Default)]
 struct Rights {
-    /// The tables that the caller may read without row-level security.
-    oids: BTreeSet<i64>,
-    /// For each table that the caller may read, whether row-level security applies.
-    is_restricted: BTreeMap<String, bool>,
-    /// The roles whose privileges the caller has.
-    roles: Vec<String>,
+    /// By oid, the tables whose events the caller sees. None if it has always had that right.
+    starts: BTreeMap<i64, Option<Start>>,
+    /// For each table that the caller may read, its oid. None if row-level security applies.
+    readable: BTreeMap<String, Option<i64>>,
+    /// The roles whose privileges the caller has, by the time since which it has had them.
+    roles: BTreeMap<Option<i64>, Vec<String>>,
+}
+
+/// The commit with which the caller's right to a table's events began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Start {
+    at: i64,
+    /// Its own events are later than `at`, but precede the right.
+    transaction_id: i64,
 }
 
 impl Rights {
     async fn read(caller: &Client) -> Result<Self> {
-        let roles = column(&caller.query(sql!("archive/roles"), &[]).await?, 0)?;
-        let mut rights = Self {
-            roles,
-            ..Self::default()
-        };
+        let mut rights = Self::default();
+        for row in caller.query(sql!("archive/roles"), &[]).await? {
+            let roles = rights.roles.entry(row.try_get(1)?).or_default();
+            roles.push(row.try_get(0)?);
+        }
         for row in caller.query(sql!("archive/readable"), &[]).await? {
-            let is_restricted = row.try_get(2)?;
-            rights.is_restricted.insert(row.try_get(1)?, is_restricted);
-            if !is_restricted {
-                rights.oids.insert(row.try_get(0)?);
-            }
+            let is_restricted: bool = row.try_get(2)?;
+            let oid = (!is_restricted).then_some(row.try_get(0)?);
+            rights.readable.insert(row.try_get(1)?, oid);
+        }
+        for row in caller.query(sql!("archive/event_rights"), &[]).await? {
+            let at: Option<i64> = row.try_get(1)?;
+            let transaction_id = row.try_get(2)?;
+            let start = at.map(|at| Start { at, transaction_id });
+            rights.starts.insert(row.try_get(0)?, start);
         }
         Ok(rights)
     }
 
+    /// The condition on the events, or the accesses, that the caller sees.
+    fn event_filter(&self) -> Expr {
+        let mut tables = BTreeMap::<_, BTreeSet<i64>>::new();
+        for (oid, start) in &self.starts {
+            tables.entry(*start).or_default().insert(*oid);
+        }
+        let condition = |(start, oids): (Option<Start>, BTreeSet<i64>)| match start {
+            None => is_of_tables(&oids),
+            Some(start) => is_of_tables(&oids)
+                .and(col("at").gt(lit(time(start.at))))
+                .and(col("transaction_id").not_eq(lit(start.transaction_id))),
+        };
+        any(tables.into_iter().map(condition).collect())
+    }
+
     /// The scheduler's access rules: everyone sees a job, and only its readers see its attempts.
+    /// A right must have begun before the job expired.
     fn job_filter(&self, table: Table) -> Result<Expr> {
         let live = if table == Table::Jobs {
             "sched.job"
         } else {
             "sched.attempt"
         };
-        let Some(is_restricted) = self.is_restricted.get(live) else {
+        let Some(unrestricted) = self.readable.get(live) else {
             let message = format!("permission denied for table history.{}", table.name());
             let denied = SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message);
             bail!(denied.hint(format!("it needs the privilege SELECT on {live}")));
         };
-        if table == Table::Jobs || !is_restricted {
+        if let Some(oid) = unrestricted {
+            let start = self.starts.get(oid);
+            return Ok(start.map_or(lit(false), |start| expired_after(start.map(|own| own.at))));
+        } else if table == Table::Jobs {
             return Ok(lit(true));
         }
-        let roles = self.roles.clone();
-        let is_reader = move |readers: Option<&str>| {
-            let readers: Vec<String> = serde_json::from_str(readers?).ok()?;
-            Some(readers.iter().any(|reader| roles.contains(reader)))
-        };
-        let test = text_function("is_reader", DataType::Boolean, move |all| {
-            bools(all.iter().map(&is_reader))
+        let groups = self.roles.iter().enumerate();
+        let conditions = groups.map(|(number, (since, roles))| {
+            is_reader(number, roles.clone()).and(expired_after(*since))
         });
-        Ok(test.call(vec![col("readers")]))
+        Ok(any(conditions.collect()))
     }
+}
+
+fn expired_after(since: Option<i64>) -> Expr {
+    since.map_or(lit(true), |at| col("expired_at").gt(lit(time(at))))
+}
+
+/// True if one of `roles` may read an attempt. The planner tells functions apart by their names.
+fn is_reader(number: usize, roles: Vec<String>) -> Expr {
+    let has_one = move |readers: Option<&str>| {
+        let readers: Vec<String> = serde_json::from_str(readers?).ok()?;
+        Some(readers.iter().any(|reader| roles.contains(reader)))
+    };
+    let name = format!("is_reader_{number}");
+    let test = text_function(&name, DataType::Boolean, move |all| {
+        bools(all.iter().map(&has_one))
+    });
+    test.call(vec![col("readers")])
+}
+
+/// A balanced tree, because the planner recurses.
+fn any(mut conditions: Vec<Expr>) -> Expr {
+    if conditions.len() < 2 {
+        return conditions.pop().unwrap_or(lit(false));
+    }
+    let second = conditions.split_off(conditions.len() / 2);
+    any(conditions).or(any(second))
 }
 
 fn is_of_tables(oids: &BTreeSet<i64>) -> Expr {
@@ -167,9 +221,12 @@ impl Snapshot {
     }
 
     /// Whether the caller may see an event of a table. [`Snapshot::scan`] applies the same rule.
-    pub fn may_see(&self, table_oid: i64, at: i64) -> bool {
+    pub fn may_see(&self, table_oid: i64, at: i64, transaction_id: Option<i64>) -> bool {
+        let is_later = |start: Start| at > start.at && transaction_id != Some(start.transaction_id);
         let is_allowed = |rights: &Rights| {
-            rights.oids.contains(&table_oid) && Some(at) > self.manifest.foreign_until
+            let start = rights.starts.get(&table_oid);
+            start.is_some_and(|start| start.is_none_or(is_later))
+                && Some(at) > self.manifest.foreign_until
         };
         self.rights.as_ref().is_none_or(is_allowed)
     }
@@ -183,7 +240,7 @@ impl Snapshot {
                 .manifest
                 .foreign_until
                 .map(|until| col("at").gt(lit(time(until))));
-            let allowed = is_of_tables(&rights.oids).and(own.unwrap_or(lit(true)));
+            let allowed = rights.event_filter().and(own.unwrap_or(lit(true)));
             rows = rows.filter(match table {
                 Table::Jobs | Table::Attempts => rights.job_filter(table)?,
                 Table::Events => allowed.or(col("lost").is_not_null()),

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
+use dbos_text::escape;
 use serde_json::{Value, json};
 
 use super::catalog::{self, Table};
@@ -237,8 +238,8 @@ async fn show(kernel: &Kernel, name: &str, rows: Option<usize>, json: bool) -> R
     let mut value = serde_json::to_value(&table)?;
     let (Location { user, path }, owner) = (&table.location, &table.owner);
     let format = value["format"].as_str().unwrap_or_default();
-    let mut text =
-        format!("{SCHEMA}.{name}: {path} in the tree of {user}\nowner: {owner}\nformat: {format}");
+    let place = escape::line(&format!("{SCHEMA}.{name}: {path} in the tree of {user}"));
+    let mut text = format!("{place}\nowner: {}\nformat: {format}", escape::line(owner));
     let defaults = serde_json::to_value(Options::default())?;
     for (option, given) in value["options"].as_object().into_iter().flatten() {
         if *given != defaults[option] {

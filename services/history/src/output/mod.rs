@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use comfy_table::{Table, presets};
-use dbos_text::escape::{aligned, lines as escape};
+use dbos_text::escape::{aligned, line as escape, lines};
 use serde_json::{Map, Value};
 
 pub use result::{Format, Printer};
@@ -18,11 +18,12 @@ pub fn tell(line: impl Display) {
     let _ = writeln!(std::io::stderr(), "{}", escape(&line.to_string()));
 }
 
-/// Prints the outcome of a command: `value` with --json, and otherwise `text`.
+/// Prints the outcome of a command: `value` with --json, and otherwise `text`. The caller
+/// escapes the line breaks of values in `text`.
 pub fn print(json: bool, value: &Value, text: impl Display) -> Result<()> {
     let line = match json {
         true => value.to_string(),
-        false => escape(&text.to_string()),
+        false => lines(&text.to_string()),
     };
     Ok(writeln!(std::io::stdout(), "{line}")?)
 }

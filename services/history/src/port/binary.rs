@@ -52,8 +52,9 @@ fn decode_numeric(mut bytes: &[u8]) -> Decoded {
     const EXPONENT_MAX: i32 = 10;
     let (count, weight) = (bytes.try_get_u16()?, i32::from(bytes.try_get_i16()?));
     let (sign, _scale) = (bytes.try_get_u16()?, bytes.try_get_u16()?);
-    if weight > EXPONENT_MAX || ![0, NUMERIC_NEGATIVE].contains(&sign) {
-        return Err("the number is too large or NaN".into());
+    let last = weight + 1 - i32::from(count);
+    if weight > EXPONENT_MAX || last < -EXPONENT_MAX || ![0, NUMERIC_NEGATIVE].contains(&sign) {
+        return Err("the number has too many digits, or is NaN".into());
     }
     let mut text = String::from(if sign == 0 { "" } else { "-" });
     for exponent in (-EXPONENT_MAX..=weight.max(0)).rev() {

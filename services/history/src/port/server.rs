@@ -80,7 +80,7 @@ pub async fn run(args: Args, global: &Global) -> Result<()> {
         bail!(error.hint("start the cluster with --secure; with --target, also pass --tls-dir"));
     }
     let address = SocketAddr::new(args.listen, args.port);
-    let listener = TcpListener::bind(address).await;
+    let listener = dbos_client::listener::bind(address).await;
     let listener = listener
         .with_context(|| format!("cannot listen on --port {} of {}", args.port, args.listen))?;
     let server = Arc::new(Server {

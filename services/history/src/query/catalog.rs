@@ -46,12 +46,16 @@ pub async fn register(
         if catalog.schema(schema).is_none() {
             catalog.register_schema(schema, Arc::new(MemorySchemaProvider::new()))?;
         }
-        if context.table_exist(reference.clone())? {
+        let is_function = state.table_functions().contains_key(name);
+        let is_visible = reference.schema().is_some()
+            || is_function
+            || is_in_default_schema(&snapshot.kernel, name).await?;
+        if is_visible && context.table_exist(reference.clone())? {
             continue;
         }
-        if let Some(table) = find(snapshot, &archive, schema, name).await? {
+        if is_visible && let Some(table) = find(snapshot, &archive, schema, name).await? {
             context.register_table(reference, table)?;
-        } else if !state.table_functions().contains_key(name) {
+        } else if !is_function {
             let message = format!("relation \"{reference}\" does not exist");
             bail!(
                 SqlError::new(SqlState::UNDEFINED_TABLE, message)
@@ -60,6 +64,22 @@ pub async fn register(
         }
     }
     Ok(())
+}
+
+/// Whether the session's `search_path` finds a table of this name. The planner knows only one
+/// default schema, so it is an error if the table is in another.
+async fn is_in_default_schema(kernel: &Kernel, name: &str) -> Result<bool> {
+    let sql = include_str!("sql/visible_schema.sql");
+    let Some(row) = kernel.sql().query_opt(sql, &[&name]).await? else {
+        return Ok(false);
+    };
+    let schema: &str = row.try_get(0)?;
+    if schema != DEFAULT_SCHEMA {
+        bail!(SqlError::unsupported(format!(
+            "search_path finds {name} in the schema {schema}: write {schema}.{name}"
+        )));
+    }
+    Ok(true)
 }
 
 async fn find(

@@ -15,7 +15,7 @@ use datafusion::sql::parser::Statement;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use tokio_postgres::types::Type;
 
-use super::corrections::Corrections;
+use super::corrections::{Corrections, correct_plan};
 use super::json::JsonOperators;
 use super::snapshot::Snapshot;
 use super::values::TIME_ZONE;
@@ -168,7 +168,7 @@ impl Session {
             .with_allow_ddl(false)
             .with_allow_dml(false);
         read_only.with_allow_statements(false).verify_plan(&plan)?;
-        Ok(DataFrame::new(state, plan))
+        Ok(DataFrame::new(state, correct_plan(plan)?))
     }
 
     /// The runtime is new too, because its caches and object stores must not serve another user.
@@ -180,6 +180,7 @@ impl Session {
         let threads = processors.min(self.limits.memory_mib as usize / MIB_PER_THREAD);
         let config = SessionConfig::new()
             .with_target_partitions(threads)
+            .set_bool("datafusion.sql_parser.parse_float_as_decimal", true)
             .set_str("datafusion.execution.time_zone", TIME_ZONE);
         let mut context = SessionContext::new_with_config_rt(config, runtime.build_arc()?);
         context.register_expr_planner(Arc::new(JsonOperators))?;

@@ -8,7 +8,13 @@ use crate::kernel::Kernel;
 pub const PURPOSE: &str = "dbos.purpose";
 
 /// The kernel's session holds these.
-const FORWARDED: [&str; 4] = [PURPOSE, "dbos.job", "dbos.workflow", "application_name"];
+const FORWARDED: [&str; 5] = [
+    PURPOSE,
+    "dbos.job",
+    "dbos.workflow",
+    "provenance.partial",
+    "application_name",
+];
 
 /// The settings that never change. The port reports them at the login.
 pub const REPORTED: [(&str, &str); 10] = [

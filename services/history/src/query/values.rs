@@ -1,8 +1,8 @@
 //! Arrow's types and values as those of PostgreSQL.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use chrono::{NaiveTime, Timelike};
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringArray};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
 use datafusion::arrow::datatypes::{
     DataType, Date32Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit,
@@ -11,6 +11,10 @@ use datafusion::arrow::datatypes::{
 use datafusion::arrow::util::display::array_value_to_string;
 use tokio_postgres::types::Type;
 
+use crate::error::{SqlError, SqlState};
+
+/// DataFusion's type for a `numeric` without a precision.
+pub const NUMERIC: DataType = DataType::Decimal128(38, 10);
 pub const TIME_ZONE: &str = "UTC";
 pub const DAY_MICROS: i64 = 86_400_000_000;
 /// PostgreSQL counts from the year 2000, and Arrow from 1970.
@@ -70,6 +74,26 @@ pub fn cast(array: &dyn Array, to: &DataType) -> Result<ArrayRef> {
         ..CastOptions::default()
     };
     Ok(cast_with_options(array, to, &options)?)
+}
+
+/// Casts numbers to a decimal type. One that would be rounded is an error.
+pub fn exact_decimals(numbers: &StringArray, to: &DataType) -> Result<ArrayRef> {
+    let (DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale)) = *to else {
+        bail!("{to} is not a decimal type");
+    };
+    let places = |text: &str| {
+        let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let (_, fraction) = digits.split_once('.').unwrap_or_default();
+        let exponent = exponent.parse::<i32>().unwrap_or(0);
+        fraction.trim_end_matches('0').len() as i64 - i64::from(exponent)
+    };
+    let mut texts = numbers.iter().flatten();
+    if texts.any(|text| places(text.trim()) > scale.into()) {
+        let message = format!("a numeric without a precision has more than {scale} decimal places");
+        let hint = "cast it to a type such as numeric(38, 20); for a column of a live table, do that in a view of the kernel";
+        bail!(SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, message).hint(hint));
+    }
+    cast(numbers, to)
 }
 
 /// Rewrites an interval such as `1 day -02:30:00` for Arrow, which needs a unit after each number.

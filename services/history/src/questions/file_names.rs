@@ -116,7 +116,7 @@ impl NameIndex {
 fn is_visible(scope: &Scope, name: &Name) -> bool {
     let (oid, Reverse(at)) = (name.table_oid, name.named_at);
     at >= scope.args.since
-        && scope.snapshot.may_see(oid, at)
+        && scope.snapshot.may_see(oid, at, None)
         && scope
             .snapshot
             .unmarked

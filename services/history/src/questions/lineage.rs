@@ -1,6 +1,7 @@
 //! The breadth-first search of `provenance.trace`. Its memory grows with the edges that it reaches,
 //! not with the period.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
@@ -14,6 +15,7 @@ use lineage_rules::{Action, Arrivals, Level};
 use super::arguments::FOREVER;
 use super::cache::indexes;
 use super::catalog::EDGES;
+use super::completeness;
 use super::file_names::{FileNames, is_file};
 use super::graph::{Edge, Graph};
 use super::scope::Scope;
@@ -101,7 +103,28 @@ impl<'a> Search<'a> {
             search.level.leaves_objects ^= true;
             search.expand(depth, &frontier).await?;
         }
+        // A path to the goal is an answer, whatever else is missing.
+        if !search.steps.iter().any(|step| step.is_goal) {
+            let forwards = matches!(direction, Direction::Forwards);
+            completeness::require(scope, Some(forwards), &search.reached(forwards)).await?;
+        }
         Ok(search)
+    }
+
+    /// When each node was first reached. One row stands for its table, and one actor for all.
+    fn reached(&self, forwards: bool) -> BTreeMap<&str, i64> {
+        let mut reached = BTreeMap::new();
+        for step in &self.steps {
+            let node = match step.action {
+                Action::Delete if forwards => continue,
+                action if (action == Action::Read) == forwards => "user:",
+                _ if is_file(&step.object) => "inode:",
+                _ => &*step.container,
+            };
+            let at = reached.entry(node).or_insert(step.at);
+            *at = step.at.min(*at);
+        }
+        reached
     }
 
     fn frontier(&self, level: &[Step]) -> HashMap<Arc<str>, Arrivals> {
@@ -223,7 +246,10 @@ impl<'a> Search<'a> {
         for number in numbers {
             let edge = &graph.edges[number as usize];
             if edge.at >= self.scope.args.since
-                && self.scope.snapshot.may_see(edge.table_oid, edge.at)
+                && self
+                    .scope
+                    .snapshot
+                    .may_see(edge.table_oid, edge.at, Some(edge.transaction_id))
                 && visited.insert(number)
             {
                 self.steps.push(Step {

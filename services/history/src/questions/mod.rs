@@ -8,6 +8,7 @@ mod arguments;
 pub mod bench;
 mod cache;
 mod catalog;
+mod completeness;
 mod file_names;
 mod first_actor;
 mod functions;

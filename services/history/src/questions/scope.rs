@@ -1,5 +1,6 @@
 //! One call of a question, and the relations that its SQL may name.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -17,7 +18,7 @@ use super::file_names::FileNames;
 use super::functions::{defined_score, parse, plan};
 use super::lineage::{self, Direction};
 use super::subject::Subject;
-use super::{first_actor, past, reachable};
+use super::{completeness, first_actor, past, reachable};
 use crate::archive::columns::{raw_bytes, schema};
 use crate::archive::fetch::to_batch;
 use crate::archive::reader::Snapshot;
@@ -78,7 +79,10 @@ impl Scope {
             "attempt" => scan(Table::Attempts),
             "access_ever" => self.snapshot.scan(&self.context, Table::Accesses, i64::MIN),
             "event_of_node" => Ok(scan(Table::Events)?.filter(subject().await?.of_events())?),
-            "access_of_node" => Ok(scan(Table::Accesses)?.filter(subject().await?.of_accesses())?),
+            "access_of_node" => {
+                completeness::require(self, None, &BTreeMap::new()).await?;
+                Ok(scan(Table::Accesses)?.filter(subject().await?.of_accesses())?)
+            }
             "live_worker" => {
                 self.live(LIVE_WORKER, sql!("questions/kernel/workers"), &[])
                     .await

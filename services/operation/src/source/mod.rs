@@ -74,7 +74,7 @@ impl Source {
             let prefix = format!("{}:{}: ", escape::line(file), self.line(at));
             failure.message.insert_str(0, &prefix);
         }
-        failure.message += &format!("\n{place}");
+        failure.details.extend(place.lines().map(str::to_owned));
         failure
     }
 }
@@ -85,7 +85,7 @@ mod tests {
 
     fn pointed(text: &str) -> String {
         let source = Source::new(text.into(), None);
-        source.error(text.find('!').unwrap(), "bad").message
+        source.error(text.find('!').unwrap(), "bad").to_string()
     }
 
     #[test]

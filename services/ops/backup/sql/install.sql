@@ -23,6 +23,11 @@ ALTER TABLE dbos_backup.watched ADD COLUMN IF NOT EXISTS failure_hint text,
                                 ADD COLUMN IF NOT EXISTS damaged_at timestamptz,
                                 ADD COLUMN IF NOT EXISTS accepted_at timestamptz;
 
+-- The damage that `dbos backup verify` has found, until it passes again. needs_restore is true if
+-- only a trial restore shows it.
+ALTER TABLE dbos_backup.watched ADD COLUMN IF NOT EXISTS finding text,
+                                ADD COLUMN IF NOT EXISTS needs_restore bool;
+
 -- The backups in the watched stores. A continuous one covers the time until the next takes over.
 CREATE TABLE IF NOT EXISTS dbos_backup.backups (
     store text,
@@ -54,7 +59,7 @@ WHERE is_continuous AND is_next_continuous AND next_from > covers_to;
 
 -- Ends the problems of all gaps and damage so far. Returns the number of stores.
 CREATE OR REPLACE FUNCTION dbos_backup.accept_losses() RETURNS int8 LANGUAGE sql AS $$
-    WITH stores AS (UPDATE dbos_backup.watched SET accepted_at = now() RETURNING 1)
+    WITH stores AS (UPDATE dbos_backup.watched SET accepted_at = now(), finding = NULL, needs_restore = NULL RETURNING 1)
     SELECT count(*) FROM stores
 $$;
 
@@ -77,6 +82,11 @@ FROM stores WHERE extract(epoch FROM now() - coalesce(backed_up_at, watched_sinc
 UNION ALL
 SELECT 'backup_damaged'::text AS kind, store, damage, accept
 FROM stores WHERE damaged_at > coalesce(accepted_at, '-infinity')
+UNION ALL
+SELECT 'backup_damaged'::text AS kind, store, 'the verification of ' || store || ' has failed: ' || finding,
+       'repair the files from another copy, or take a new backup and prune the damaged ones. Then run `dbos backup verify '
+       || word || CASE WHEN needs_restore THEN ' --restore' ELSE '' END || '` with the store''s options'
+FROM stores WHERE finding IS NOT NULL AND (damaged_at > coalesce(accepted_at, '-infinity')) IS NOT TRUE
 UNION ALL
 SELECT 'backup_gap'::text AS kind, s.store,
        format('%s cannot restore the time from %s to %s; gaps: %s',

@@ -14,6 +14,7 @@ mod chunks;
 mod continuous;
 mod create;
 pub mod erasures;
+mod hold;
 mod listing;
 mod manifest;
 mod ownership;
@@ -34,6 +35,7 @@ use kernel_api::records::Record;
 
 pub use continuous::Continuous;
 pub use create::{CreateOptions, Created, create};
+pub use hold::release;
 pub use manifest::{Summary, time};
 pub use ownership::{Claimant, take_over};
 pub use prune::{Pruned, Retention, prune};
@@ -42,7 +44,7 @@ pub use session::{Session, Stop};
 pub use store::{Access, Location, generate_key};
 pub use timeline::Wanted;
 pub use verify::verify;
-pub use watch::{await_erasures, unwatch};
+pub use watch::{await_erasures, record_verification, unwatch};
 
 /// Reads the encoded catalogue of a snapshot.
 pub trait Catalogues {

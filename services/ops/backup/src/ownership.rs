@@ -16,7 +16,7 @@ use tokio_postgres::Client;
 use crate::manifest::{Reader, Summary};
 use crate::session::Session;
 use crate::store::{Location, Owner, Store};
-use crate::{erasures, watch};
+use crate::{erasures, hold, watch};
 
 const REGISTERED: &str = include_str!("../sql/registered.sql");
 const REGISTRATIONS: &str = include_str!("../sql/registrations.sql");
@@ -193,7 +193,8 @@ pub(crate) fn check_prunable(store: &Store) -> Result<()> {
     )))
 }
 
-/// Makes `target` the owner of a store, and returns the store's name. It needs a superuser.
+/// Makes `target` the owner of a store, releases its held work, and returns the store's name. It needs
+/// a superuser.
 ///
 /// It takes no lock, which a continuous backup of the former owner would never give up. That command
 /// reads the owner every few seconds, and any other does so before it adds or removes a backup.
@@ -217,6 +218,7 @@ pub fn take_over<'a>(
         })?;
         erasures::catch_up(target, &store).await?;
         watch::record(target, &location.absolute()?, None, None).await?;
+        hold::release(target).await?;
         Ok(store.canonical)
     })
 }

@@ -4,17 +4,19 @@
 //! leaves only unused chunks, which the next run removes.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use dbos_operation::{Progress, Result};
+use dbos_operation::{Failure, Progress, Result};
 use serde::Serialize;
 
 use crate::manifest::Reader;
 use crate::store::{CHUNKS, Location, Store, manifest_name, new_holder};
-use crate::{ownership, segments};
+use crate::{chain, ownership, segments};
 
 /// The clocks of a cluster and of the command may differ by so much.
 const CLOCKS_APART_US: i64 = 300_000_000;
+const NOTHING_REMOVED: &str = "nothing was removed; `dbos backup verify` names the damaged backups";
 
 /// A backup stays if either rule keeps it. The newest always stays.
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +40,13 @@ pub fn prune(location: Location<'_>, retention: Retention) -> Result<Pruned> {
     let mut store = Store::open(location)?;
     store.select(None)?;
     store.lock(&new_holder()?)?;
+    // The old backups may be the only intact ones. A backup that prunes has just read its chunks.
+    let (kept, expired) = divide(&store, retention)?;
+    if let Some(&newest) = kept.iter().max().filter(|_| !expired.is_empty())
+        && let Some(damage) = chain::check(&store, newest, 0, &AtomicBool::new(false))?
+    {
+        return Err(Failure::new(damage.message).hint(NOTHING_REMOVED));
+    }
     prune_locked(&store, retention)
 }
 
@@ -62,9 +71,7 @@ pub(crate) fn prune_locked(store: &Store, retention: Retention) -> Result<Pruned
         }
     }
     if let Some(name) = used.difference(&stored).next() {
-        return Err(store
-            .damaged(name, "is missing")
-            .hint("nothing was removed; `dbos backup verify` names the damaged backups"));
+        return Err(store.damaged(name, "is missing").hint(NOTHING_REMOVED));
     }
     for number in &removed_backups {
         store.delete(&manifest_name(*number))?;

@@ -2,17 +2,25 @@
 
 use std::collections::{HashMap, HashSet};
 
-use dbos_operation::{Failure, Progress, Result};
+use dbos_operation::{Failure, Progress, Result, TRY_AGAIN};
 use indicatif::HumanBytes;
 use kernel_api::records::Records;
 
 use crate::chunks::Chunk;
 use crate::manifest::{Reader, Summary, time};
-use crate::store::{Location, Store};
+use crate::store::{EMPTY, Location, Store, is_damage};
 use crate::{Catalogues, segments, timeline};
 
 /// Chunks that are remembered as intact, so that the next backup need not read them again.
 const REMEMBERED_MAX: usize = 500_000;
+const UNRESTORABLE: &str = "these backups cannot be restored";
+
+/// True if a verification has failed because of the store's contents.
+pub(crate) fn is_finding(failure: &Failure) -> bool {
+    is_damage(failure)
+        || failure.message.starts_with(UNRESTORABLE)
+        || failure.message.ends_with(EMPTY)
+}
 
 /// Checks the backup with this `number`, or all backups. `on_intact` gets each that passes.
 pub fn verify(
@@ -30,7 +38,7 @@ pub fn verify(
         let backup = check(&store, number, catalogues, &mut intact);
         match backup.and_then(|backup| check_changes(&store, backup, &mut streams)) {
             Ok(summary) => on_intact(summary),
-            Err(failure) if numbers.len() == 1 => return Err(failure),
+            Err(failure) if numbers.len() == 1 || failure.code == TRY_AGAIN => return Err(failure),
             Err(failure) => {
                 let message = format!("backup {number}: {}", failure.message);
                 Failure { message, ..failure }.report();
@@ -41,7 +49,7 @@ pub fn verify(
     match failed.is_empty() {
         true => Ok(()),
         false => Err(Failure::new(format!(
-            "these backups cannot be restored: {}",
+            "{UNRESTORABLE}: {}",
             failed.join(", ")
         ))),
     }

@@ -12,6 +12,7 @@ use crate::chain::Damage;
 use crate::listing::Listing;
 use crate::ownership;
 use crate::store::{Location, Store};
+use crate::verify::is_finding;
 
 const INSTALLED: &str = include_str!("../sql/installed.sql");
 const INSTALL: &str = include_str!("../sql/install.sql");
@@ -20,6 +21,7 @@ const RECORD: &str = include_str!("../sql/record.sql");
 const UNWATCH: &str = include_str!("../sql/unwatch.sql");
 const REPORT: &str = include_str!("../sql/report.sql");
 const HAS_ERASURES: &str = include_str!("../sql/has_erasures.sql");
+const VERIFIED: &str = include_str!("../sql/verified.sql");
 /// For one report, and for a continuous backup to copy an erasure.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -90,6 +92,34 @@ pub(crate) async fn list_backups(target: &dyn Servers, name: &str, store: &Store
         Listing { client, name }.refresh(store).await?;
     }
     Ok(())
+}
+
+/// Tells the cluster the `outcome` of a verification, if it watches the store. Only a success with all
+/// backups ends the problem, and only a trial restore ends one that a trial restore has found.
+pub async fn record_verification(
+    target: &dyn Servers,
+    location: Location<'_>,
+    number: Option<u32>,
+    has_restored: bool,
+    outcome: &Result<()>,
+) -> Result<()> {
+    let finding = match outcome {
+        Ok(()) if number.is_none() => None,
+        Err(failure) if is_finding(failure) => Some(&failure.message),
+        _ => return Ok(()),
+    };
+    let store = location.absolute()?;
+    let record = async {
+        let client = connect(target).await?;
+        if is_installed(&client).await? {
+            client
+                .execute(VERIFIED, &[&store, &finding, &has_restored])
+                .await?;
+        }
+        Ok(())
+    };
+    let recorded = tokio::time::timeout(PATIENCE, record).await;
+    recorded.map_err(|_| Failure::new("the cluster does not respond"))?
 }
 
 /// Stops reporting problems of a store, and returns its name. The store need not exist.

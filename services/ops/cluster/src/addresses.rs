@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use dbos_client::url_encode;
+use dbos_client::with_parameters;
 use dbos_operation::{Failure, Result};
 use kernel_api::NodeAddress;
 
@@ -131,7 +131,7 @@ impl ClusterSpec {
     /// As [`ClusterSpec::urls`], for another role.
     pub fn urls_as(&self, role: &str) -> Result<Vec<String>> {
         if !self.secure {
-            let with_user = |url: String| format!("{url}&user={}", url_encode(role));
+            let with_user = |url: String| with_parameters(&url, &[("user", role)]);
             return Ok(self.urls().into_iter().map(with_user).collect());
         }
         Ok(self.urls_with(&Credentials::owner(self, role)?))
@@ -152,8 +152,7 @@ impl ClusterSpec {
     }
 
     fn urls_with(&self, credentials: &Credentials) -> Vec<String> {
-        let overrides = dbos_client::without_inherited_demands();
-        let url = |node: u16| credentials.url(&self.sql_address(node).to_string()) + &overrides;
+        let url = |node: u16| credentials.command_url(&self.sql_address(node).to_string());
         self.all_ids().map(url).collect()
     }
 

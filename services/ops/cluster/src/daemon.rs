@@ -82,7 +82,7 @@ impl Daemon {
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log);
-        dbos_client::attribution::leave_job(&mut command);
+        dbos_client::remove_connection_variables(&mut command);
         command.envs(cgroups::group("tasks").map(|path| (cgroups::CGROUP_VARIABLE, path)));
         in_new_session(&mut command);
         let child = command
@@ -188,6 +188,7 @@ impl Daemon {
         let message = tail.iter().position(|line| line.starts_with("dbos: "));
         tail.drain(..message.unwrap_or(0));
         Failure::new(format!("{} {what}:\n{}", self.label, tail.join("\n")))
+            .in_lines()
             .hint(format!("the full log is {}", self.log_path.display()))
     }
 

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use dashboard::Access;
-use dbos_client::url_encode;
+use dbos_client::with_parameters;
 use dbos_operation::{Result, cannot};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -71,10 +71,13 @@ fn daemon(spec: &ClusterSpec) -> Daemon {
 /// Binds the port of the background process.
 pub async fn listen(spec: &ClusterSpec) -> Result<(TcpListener, Access)> {
     let (port, token) = Record::read(spec).map_or((0, None), |old| (old.port, Some(old.token)));
-    let (listener, token) = match TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await {
+    let (listener, token) = match dbos_client::listener::bind((Ipv4Addr::LOCALHOST, port)).await {
         Ok(listener) => (listener, token),
         // An open page sends the old token to the program that has taken the port.
-        Err(_) => (TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?, None),
+        Err(_) => (
+            dbos_client::listener::bind((Ipv4Addr::LOCALHOST, 0)).await?,
+            None,
+        ),
     };
     let record = Record {
         pid: std::process::id(),
@@ -105,10 +108,15 @@ pub fn certificate(spec: &ClusterSpec) -> Option<PathBuf> {
 /// URLs of a secure cluster that present no certificate. Channel binding makes a connection fail
 /// unless the node has checked the password.
 pub fn urls_with_password(spec: &ClusterSpec, role: &str, password: &str) -> Vec<String> {
-    let (role, password) = (url_encode(role), url_encode(password));
-    let login =
-        format!("&user={role}&password={password}&sslcert=&sslkey=&channel_binding=require");
-    spec.urls().into_iter().map(|url| url + &login).collect()
+    let login = [
+        ("user", role),
+        ("password", password),
+        ("sslcert", ""),
+        ("sslkey", ""),
+        ("channel_binding", "require"),
+    ];
+    let urls = spec.urls().into_iter();
+    urls.map(|url| with_parameters(&url, &login)).collect()
 }
 
 /// Starts the dashboard unless it is running, and returns its address.

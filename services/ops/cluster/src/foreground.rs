@@ -30,6 +30,7 @@ pub async fn run(name: &str, start: impl Future<Output = Result<()>>) -> Result<
     match start.await {
         Ok(()) => tokio::select! {
             ended = supervise(name, reloads) => return ended.map(|()| None),
+            Err(failure) = keep_nodes(name) => return Err(failure),
             () = interrupts.recv() => {}
         },
         Err(failure) if failure.code == INTERRUPTED && ClusterSpec::load(name)?.is_some() => {}
@@ -46,15 +47,15 @@ async fn supervise(name: &str, mut reloads: Signal) -> Result<()> {
         {
             failure.report();
         }
-        // A command that holds the lock may be restarting a node.
+        // A command that holds the lock may be stopping the workers.
         let Some(_lock) = Lock::try_take(name)? else {
             continue;
         };
-        let Some(spec) = ClusterSpec::load(name)?.filter(|spec| !is_stopped(spec)) else {
+        let Some(spec) = ClusterSpec::load(name)?.filter(|spec| !process::are_stopped(spec)) else {
             notify(format!("another command has stopped cluster {name}"));
             return Ok(());
         };
-        if let Err(failure) = revive(&spec).await {
+        if let Err(failure) = revive_workers(&spec).await {
             failure.report();
         }
         crate::logs::rotate(&spec);
@@ -80,21 +81,29 @@ async fn restart_nodes(name: &str) -> Result<()> {
     Ok(())
 }
 
-fn is_stopped(spec: &ClusterSpec) -> bool {
-    let has_pid_file = |node: &u16| spec.pid_path(*node).exists();
-    !spec.ids().iter().any(has_pid_file)
-}
-
-async fn revive(spec: &ClusterSpec) -> Result<()> {
-    for node in spec.ids() {
-        let daemon = process::daemon(spec, node);
-        if daemon.has_died() {
-            daemon.failure("has ended, and starts again").report();
-            if let Err(failure) = spec.check_startable(node).and_then(|()| daemon.start()) {
-                failure.report();
+/// Restarts the nodes that die, also while [`supervise`] or a command waits for them.
+async fn keep_nodes(name: &str) -> Result<()> {
+    loop {
+        tokio::time::sleep(POLL).await;
+        let Some(_lock) = Lock::try_nodes(name)? else {
+            continue;
+        };
+        let Some(spec) = ClusterSpec::load(name)? else {
+            continue;
+        };
+        for node in spec.ids() {
+            let daemon = process::daemon(&spec, node);
+            if daemon.has_died() {
+                daemon.failure("has ended, and starts again").report();
+                if let Err(failure) = spec.check_startable(node).and_then(|()| daemon.start()) {
+                    failure.report();
+                }
             }
         }
     }
+}
+
+async fn revive_workers(spec: &ClusterSpec) -> Result<()> {
     if let Some(worker) = background::all(spec).into_iter().find(Daemon::has_died) {
         worker.failure("has ended, and starts again").report();
         system::start_services(spec).await?;

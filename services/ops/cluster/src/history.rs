@@ -18,8 +18,9 @@ const CLUSTER_DIR_VARIABLE: &str = "DBOS_HISTORY_CLUSTER_DIR";
 /// # Errors
 /// The program is not installed, or the target is invalid.
 pub fn command(target: &Target) -> Result<Command> {
+    let urls = target.urls()?;
     let mut command = without_target()?;
-    command.env(TARGET_VARIABLE, target.urls()?.join(","));
+    command.env(TARGET_VARIABLE, urls.join(","));
     if let Some(spec) = target.cluster()? {
         command.env(CLUSTER_DIR_VARIABLE, &spec.data);
     }

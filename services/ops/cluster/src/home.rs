@@ -8,12 +8,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use dbos_operation::{Failure, Result, cannot};
+use dbos_text::escape;
 use kernel_api::{Durability, NodeAddress, NodeConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::addresses::OTHERS;
 use crate::environment::home;
 use crate::machines::Machine;
+use crate::target::needs_no_flag;
 use crate::{Target, environment, security};
 
 /// Format of `cluster.toml`; files of the first version do not tell it.
@@ -94,7 +96,8 @@ impl ClusterSpec {
             Err(error) => return Err(Failure::new(format!("{}: {error}", path.display()))),
         };
         let invalid = |cause: String| {
-            Failure::new(format!("{}: {}", path.display(), cause.trim_end())).hint(format!(
+            let failure = Failure::new(format!("{}: {}", escape::path(&path), cause.trim_end()));
+            failure.in_lines().hint(format!(
                 "correct this in the file; the cluster's data is not affected. \
                  Only if you no longer need the data, {destroy} removes it"
             ))
@@ -236,7 +239,7 @@ impl ClusterSpec {
     /// The argument that selects this cluster in a command that is shown to the user.
     pub fn name_flag(&self) -> String {
         match self.name.as_str() {
-            "default" => String::new(),
+            name if needs_no_flag(name) => String::new(),
             name if name.starts_with('-') => format!(" --name={name}"),
             name => format!(" --name {name}"),
         }

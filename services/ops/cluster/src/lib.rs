@@ -18,6 +18,7 @@
 //!
 //! An operation that changes a cluster's files holds its [`Lock`], or says that the caller must.
 
+pub mod absence;
 mod addresses;
 pub mod background;
 pub mod bundle;
@@ -41,7 +42,6 @@ pub mod process;
 pub mod recover;
 pub mod repartition;
 pub mod restart;
-mod restored_shares;
 pub mod rollback;
 pub mod security;
 mod settings;
@@ -58,13 +58,18 @@ use dbos_operation::{Failure, code_of};
 pub use environment::{DATA_HOME_VARIABLE, TICK_VARIABLE, data_home, home};
 pub use home::{ClusterSpec, NEW_NODE, check_name};
 pub use lock::Lock;
-pub use target::{Target, URL_VARIABLE, refuse_removed_variable};
+pub use target::{Target, URL_VARIABLE, choose_local, refuse_removed_variable};
 
 /// An error of a node or of its configuration, with its SQLSTATE and its hint.
 pub fn node_failure(error: kernel_api::Error) -> Failure {
     let text = format!("{} ({})", error.message(), error.sqlstate());
-    Failure {
+    let failure = Failure {
         hint: error.get_hint().map(Into::into),
         ..Failure::with_code(code_of(error.sqlstate()), text)
+    };
+    if error.sqlstate() == sqlstate::CONFIG_FILE_ERROR {
+        // It may quote the file.
+        return failure.in_lines();
     }
+    failure
 }

@@ -30,6 +30,14 @@ pub fn close_directory(spec: &ClusterSpec) {
     }
 }
 
+/// Closes a directory that everyone may enter, unless the cluster admits everyone.
+pub fn close_unless_open(spec: &ClusterSpec) {
+    let is_public = |data: fs::Metadata| data.permissions().mode() & 0o007 != 0;
+    if fs::metadata(&spec.data).is_ok_and(is_public) && !spec.admits_local_users() {
+        close_directory(spec);
+    }
+}
+
 /// Writes `allow_local_users` into the files of the nodes that differ, which must be stopped.
 pub fn set(spec: &ClusterSpec, allow: bool) -> Result<()> {
     if spec.secure && allow {
@@ -42,9 +50,7 @@ pub fn set(spec: &ClusterSpec, allow: bool) -> Result<()> {
     let mut files = Vec::new();
     for node in spec.configured_nodes() {
         let loaded = spec.load_config(node)?;
-        // A disk that is not mounted now may hold data that would admit everyone.
-        let is_known = loaded.allow_local_users.is_some() || spec.check_data(node).is_ok();
-        if loaded.admits_local_users() == allow && is_known {
+        if loaded.admits_local_users() == allow {
             continue;
         }
         let difference = format!("--allow-local-users is {}, not {allow}", !allow);
@@ -55,9 +61,6 @@ pub fn set(spec: &ClusterSpec, allow: bool) -> Result<()> {
             ..NodeConfig::from_toml(&text).map_err(node_failure)?
         };
         files.push((node, with_settings(&text, &config, &["allow_local_users"])));
-    }
-    if !allow {
-        close_directory(spec);
     }
     files
         .iter()

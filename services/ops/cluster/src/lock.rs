@@ -1,8 +1,13 @@
-//! Who may change a cluster: one command at a time, the others wait.
+//! Who may change a cluster. Both locks are files beside the cluster's folder, which the system
+//! releases when a process dies.
 //!
-//! A lock on the file `NAME.lock` beside the cluster's folder, which the system takes back from a process that dies. It is held for a
-//! whole command, `cluster add` say, because commands write down at their end what they read at their beginning. Those that only look
-//! take none, nor do those that send signals: `kill`, `pause`, `resume`.
+//! * The **command lock**, `NAME.lock`, is held for a whole command, because commands write down at
+//!   their end what they read at their beginning. Its holder may wait for nodes.
+//! * The **nodes lock**, `NAME.nodes.lock`, is held while nodes are started or stopped, or their
+//!   files change. Its holder never waits for a node to serve, nor for the command lock.
+//!
+//! Starting a dead node needs only the nodes lock, so it never waits for a command that is waiting
+//! for that node. Commands that only look take neither lock, nor do `kill`, `pause` and `resume`.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{ErrorKind, Write};
@@ -15,9 +20,12 @@ use dbos_operation::{Failure, Result, notify};
 use crate::environment::home;
 use crate::home::ClusterSpec;
 use crate::machines::TOKEN_PREFIX;
+use crate::{process, startable};
 
 /// From then on a command says for whom it waits.
 const TOLD_AFTER: Duration = Duration::from_secs(2);
+/// How often a command that waits for the command lock looks for dead nodes.
+const NODE_CHECK: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(20);
 /// Room for the files that a command writes.
 const COMMAND_BYTES: u64 = 1 << 20;
@@ -46,27 +54,102 @@ fn shorten_ballast(name: &str) {
     }
 }
 
+/// A wait for a lock, which soon says for whom it waits.
+struct Wait<'a> {
+    name: &'a str,
+    began: Instant,
+    is_told: bool,
+}
+
+impl<'a> Wait<'a> {
+    fn new(name: &'a str) -> Self {
+        Self {
+            name,
+            began: Instant::now(),
+            is_told: false,
+        }
+    }
+
+    fn try_take(&mut self) -> Result<Option<Lock>> {
+        let name = self.name;
+        let lock = Lock::try_take(name)?;
+        if lock.is_none() && !self.is_told && self.began.elapsed() > TOLD_AFTER {
+            let holder = fs::read_to_string(path(name)?).unwrap_or_default();
+            notify(format!(
+                "waiting for {holder}, which holds the lock on {name}"
+            ));
+            self.is_told = true;
+        }
+        Ok(lock)
+    }
+}
+
+/// Starts the nodes that do not run, unless `dbos down` has stopped the cluster. `tried` keeps a
+/// node that fails at each start from being started for ever.
+fn start_dead_nodes(name: &str, tried: &mut Vec<u16>) -> Result<()> {
+    let Some(_lock) = Lock::try_nodes(name)? else {
+        return Ok(());
+    };
+    let Some(spec) = ClusterSpec::load(name)?.filter(|spec| !process::are_stopped(spec)) else {
+        return Ok(());
+    };
+    let mut dead = spec.ids();
+    dead.retain(|node| !tried.contains(node) && process::running(&spec, *node).is_none());
+    if dead.is_empty() {
+        return Ok(());
+    }
+    tried.extend(dead);
+    for node in startable::nodes(&spec)? {
+        process::start(&spec, node)?;
+        notify(format!("started node {node}"));
+    }
+    Ok(())
+}
+
 impl Lock {
-    /// Waits until nobody else has it.
+    /// The command lock. Waits until nobody else has it.
     pub async fn take(name: &str) -> Result<Self> {
-        let began = Instant::now();
-        let mut told = false;
+        let mut wait = Wait::new(name);
         loop {
-            if let Some(lock) = Self::try_take(name)? {
+            if let Some(lock) = wait.try_take()? {
                 return Ok(lock);
-            }
-            if !told && began.elapsed() > TOLD_AFTER {
-                let holder = fs::read_to_string(path(name)?).unwrap_or_default();
-                notify(format!(
-                    "waiting for {holder}, which holds the lock on {name}"
-                ));
-                told = true;
             }
             tokio::time::sleep(LOOK).await;
         }
     }
 
-    /// `None` if somebody else has it.
+    /// As [`Lock::take`], for a command that starts all nodes. It starts the dead ones while it
+    /// waits, because the holder may be waiting for them.
+    pub(crate) async fn take_starting_nodes(name: &str) -> Result<Self> {
+        let mut taken = std::pin::pin!(Self::take(name));
+        let mut tried = Vec::new();
+        loop {
+            if let Ok(lock) = tokio::time::timeout(NODE_CHECK, &mut taken).await {
+                return lock;
+            }
+            // The command meets the same obstacle once it has the lock, and fails then.
+            let _ = start_dead_nodes(name, &mut tried);
+        }
+    }
+
+    /// The nodes lock. This blocks the thread until nobody else has it.
+    pub(crate) fn nodes(name: &str) -> Result<Self> {
+        let name = nodes_name(name);
+        let mut wait = Wait::new(&name);
+        loop {
+            if let Some(lock) = wait.try_take()? {
+                return Ok(lock);
+            }
+            std::thread::sleep(LOOK);
+        }
+    }
+
+    /// The nodes lock, or `None` if another process holds it.
+    pub(crate) fn try_nodes(name: &str) -> Result<Option<Self>> {
+        Self::try_take(&nodes_name(name))
+    }
+
+    /// The command lock, or `None` if another process holds it.
     pub fn try_take(name: &str) -> Result<Option<Self>> {
         let (home, path) = (home()?, path(name)?);
         let failed = |error: std::io::Error| {
@@ -120,12 +203,17 @@ impl Drop for Lock {
     }
 }
 
+/// No cluster's name has a dot.
+fn nodes_name(name: &str) -> String {
+    format!("{name}.nodes")
+}
+
 fn path(name: &str) -> Result<PathBuf> {
     Ok(home()?.join(format!("{name}.lock")))
 }
 
 impl ClusterSpec {
-    /// An existing cluster and its lock. Nothing else changes the cluster until that is dropped.
+    /// An existing cluster and its command lock. Until that is dropped, others only start its nodes.
     pub async fn locked(name: &str) -> Result<(Self, Lock)> {
         // No lock file is made for a cluster that does not exist.
         Self::existing(name)?;

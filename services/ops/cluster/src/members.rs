@@ -1,5 +1,5 @@
 //! Adds, removes and restarts the nodes of a local cluster while it serves. The caller holds its
-//! lock.
+//! command lock.
 //!
 //! The cluster itself does the work and remembers how far it is; these commands start or stop processes, ask, and wait.
 
@@ -10,6 +10,7 @@ use kernel_api::Error;
 use kernel_api::admin::{self, Administration};
 
 use crate::home::{ClusterSpec, replace_file};
+use crate::lock::Lock;
 use crate::restart::{Report, Restarted};
 use crate::zones;
 use crate::{environment, node_failure, ports, process, up};
@@ -33,7 +34,7 @@ pub async fn add(spec: &mut ClusterSpec, node: u16, zone: Option<String>) -> Res
         if !spec.added.contains(&node) {
             return Err(is_there(spec, node));
         }
-        zones::set(spec, &[node], zone.as_slice())?;
+        Lock::nodes(&spec.name).and_then(|_lock| zones::set(spec, &[node], zone.as_slice()))?;
         return add_again(spec, node).await;
     }
     if node < spec.next_id() {
@@ -56,19 +57,22 @@ pub async fn add(spec: &mut ClusterSpec, node: u16, zone: Option<String>) -> Res
             "the cluster has a node {node} that is missing from cluster.toml"
         ))
         .hint(format!(
-            "`dbos cluster remove {node} --name {}` removes it",
+            "`dbos cluster rm {node} --name {}` removes it",
             spec.name
         )));
     }
+    let nodes_lock = Lock::nodes(&spec.name)?;
     spec.added.push(node);
     ports::check_ports(spec, &[node])?;
     spec.save_node(node, &environment::apply(spec.added_node_config(node))?)?;
     zones::set(spec, &[node], zone.as_slice())?;
     spec.save_description()?;
     process::start(spec, node)?;
+    drop(nodes_lock);
     if let Err(failure) = ask_to_add(spec, asked, node).await {
         // The cluster counts on a node that it has: only one that it certainly does not have may go.
         if failure.code != UNKNOWN {
+            let _nodes_lock = Lock::nodes(&spec.name)?;
             process::kill(spec, node)?;
             spec.remove_node(node)?;
             // The others may have met it, and would refuse the next one of its number, which has another data directory.
@@ -102,15 +106,12 @@ async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
     if progress.leaving.contains(&node.into()) {
         return Err(
             Failure::new(format!("node {node} is being removed")).hint(format!(
-                "`dbos cluster remove {node} --name {}` finishes the removal",
+                "`dbos cluster rm {node} --name {}` finishes the removal",
                 spec.name
             )),
         );
     }
-    if process::running(spec, node).is_none() {
-        ports::check_ports(spec, &[node])?;
-        process::start(spec, node)?;
-    }
+    start_unless_running(spec, node)?;
     if !progress.nodes.contains(&node.into())
         && let Err(failure) = ask_to_add(spec, asked, node).await
     {
@@ -123,6 +124,16 @@ async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
     watch_added(spec, node, node).await
 }
 
+pub(super) fn start_unless_running(spec: &ClusterSpec, node: u16) -> Result<()> {
+    let _nodes_lock = Lock::nodes(&spec.name)?;
+    if process::running(spec, node).is_none() {
+        spec.check_startable(node)?;
+        ports::check_ports(spec, &[node])?;
+        process::start(spec, node)?;
+    }
+    Ok(())
+}
+
 pub(super) async fn ask_to_add(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
     let address = spec.node_address(node);
     let added = with(spec, asked, async |a| {
@@ -131,7 +142,7 @@ pub(super) async fn ask_to_add(spec: &ClusterSpec, asked: u16, node: u16) -> Res
     added.await.map_err(|failure| match failure.code {
         UNKNOWN => failure.hint(format!(
             "node {node} is kept, because it may have joined: `dbos cluster add {node} --name {0}` continues, \
-             `dbos cluster remove {node} --name {0}` removes it",
+             `dbos cluster rm {node} --name {0}` removes it",
             spec.name
         )),
         _ => failure,
@@ -155,7 +166,10 @@ pub(super) async fn watch_added(spec: &ClusterSpec, asked: u16, node: u16) -> Re
         result = moved => return result,
     }
     let failure = process::daemon(spec, node).failure("ended while it was being added");
-    Err(failure.hint(format!("`dbos cluster add {node}{0}` starts it again, and `dbos cluster remove {node}{0}` removes it", spec.name_flag())))
+    Err(failure.hint(format!(
+        "`dbos cluster add {node}{0}` starts it again, and `dbos cluster rm {node}{0}` removes it",
+        spec.name_flag()
+    )))
 }
 
 /// Removes a node, whether it runs or not. Goes on with a removal that was not brought to its end.
@@ -171,6 +185,7 @@ pub async fn remove(mut spec: ClusterSpec, node: u16) -> Result<()> {
     }
     let asked = running_beside(&spec, node)?;
     take_out(&spec, asked, node).await?;
+    let _nodes_lock = Lock::nodes(&spec.name)?;
     process::stop(&spec, [node].into_iter())?;
     spec.remove_node(node)?;
     spec.removed.push(node);
@@ -237,7 +252,7 @@ pub(super) async fn take_out(spec: &ClusterSpec, asked: u16, node: u16) -> Resul
     });
     removed.await.map_err(|failure| match failure.code {
         UNKNOWN => failure.hint(format!(
-            "`dbos cluster remove {node} --name {}` continues the removal",
+            "`dbos cluster rm {node} --name {}` continues the removal",
             spec.name
         )),
         _ => failure,
@@ -259,11 +274,19 @@ pub(crate) async fn restart_rolling(spec: &ClusterSpec, report: Report<'_>) -> R
         let started = Instant::now();
         if process::running(spec, node).is_some() {
             hand_over(spec, node).await?;
-            process::stop(spec, [node].into_iter())?;
         }
+        let nodes_lock = Lock::nodes(&spec.name)?;
+        process::stop(spec, [node].into_iter())?;
         process::start(spec, node)?;
+        drop(nodes_lock);
         up::wait_restarted(spec, node).await?;
-        caught_up(spec, node).await?;
+        let waited = tokio::time::timeout(CATCH_UP, caught_up(spec, node)).await;
+        waited.map_err(|_| {
+            Failure::new(format!("node {node} has not caught up after {CATCH_UP:?}")).hint(format!(
+                "`dbos cluster status --name {}` shows its lag; repeat this command to continue",
+                spec.name
+            ))
+        })??;
         report(Restarted::since(node.into(), started));
     }
     Ok(())
@@ -295,7 +318,7 @@ async fn hand_over(spec: &ClusterSpec, node: u16) -> Result<()> {
 /// Until every replica of the node has what its partition's leader has committed.
 async fn caught_up(spec: &ClusterSpec, node: u16) -> Result<()> {
     const LAGGING: &str = "SELECT partition_id, node_id, last_index FROM dbos.replicas";
-    let until = Instant::now() + CATCH_UP;
+    let _progress = Progress::start_quietly(format!("waiting for node {node} to catch up"));
     loop {
         let client = db::connect(&spec.urls()).await?;
         let rows = db::text_rows(&client, LAGGING).await?;
@@ -315,18 +338,12 @@ async fn caught_up(spec: &ClusterSpec, node: u16) -> Result<()> {
         if !mine.is_empty() && !mine.iter().any(behind) {
             return Ok(());
         }
-        if Instant::now() > until {
-            let late = format!("node {node} has not caught up after {CATCH_UP:?}");
-            return Err(Failure::new(late).hint(format!(
-                "`dbos cluster status --name {}` shows its lag; repeat this command to continue",
-                spec.name
-            )));
-        }
         tokio::time::sleep(LOOK).await;
     }
 }
 
-/// Shows progress until `done`.
+/// Shows progress until `done`. Only a state that the cluster has not had before is progress, so
+/// failures, and nodes that disagree, cannot prolong the wait.
 async fn watch(
     spec: &ClusterSpec,
     asked: u16,
@@ -334,26 +351,27 @@ async fn watch(
     done: impl Fn(&admin::Progress) -> bool,
 ) -> Result<()> {
     let bar = Progress::start(what);
-    let (mut last, mut moved) = (None, Instant::now());
+    let mut seen = Vec::new();
+    let mut moved = Instant::now();
     loop {
-        let progress = progress_of(spec, asked).await;
-        if progress.as_ref().is_ok_and(&done) {
-            return Ok(());
-        }
-        let progress = progress.map_err(|failure| failure.message);
-        if last.as_ref() != Some(&progress) {
-            if let Ok(progress) = &progress {
-                bar.update(format!(
-                    "{what}: {} partitions to move",
-                    progress.moves_left
-                ));
+        let state = match progress_of(spec, asked).await {
+            Ok(progress) if done(&progress) => return Ok(()),
+            Ok(progress) => {
+                let state = format!("{} partitions to move", progress.moves_left);
+                if !seen.contains(&progress) {
+                    seen.push(progress);
+                    moved = Instant::now();
+                }
+                state
             }
-            (last, moved) = (Some(progress), Instant::now());
-        }
+            Err(failure) => failure.message,
+        };
+        bar.update(format!("{what}: {state}"));
         if moved.elapsed() > STALLED {
-            let stalled = format!("{what}: no progress for {STALLED:?} ({last:?})");
+            let stalled = format!("{what}: no progress for {STALLED:?}: {state}");
             return Err(Failure::with_code(UNKNOWN, stalled).hint(format!(
-                "the cluster continues in the background when it can; `dbos cluster status --name {}` shows its state",
+                "the cluster continues in the background when it can, and `dbos cluster status --name {}` \
+                 shows its state. Repeat this command with the node's id to finish",
                 spec.name
             )));
         }

@@ -39,6 +39,12 @@ pub fn active_nodes(spec: &ClusterSpec) -> Vec<u16> {
     nodes
 }
 
+/// True if a command has stopped all nodes. A node that has died leaves its pid file.
+pub(crate) fn are_stopped(spec: &ClusterSpec) -> bool {
+    let has_pid_file = |node: &u16| spec.pid_path(*node).exists();
+    !spec.ids().iter().any(has_pid_file)
+}
+
 /// SIGSTOP, or SIGCONT; false if the node does not run.
 pub fn pause(spec: &ClusterSpec, node: u16, stop: bool) -> Result<bool> {
     let daemon = daemon(spec, node);

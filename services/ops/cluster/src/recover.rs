@@ -15,6 +15,7 @@ use kernel_api::{NodeAddress, NodeConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::home::replace_file;
+use crate::lock::Lock;
 use crate::up::{UpOptions, up_locked};
 use crate::{ClusterSpec, node_failure, process};
 
@@ -63,22 +64,23 @@ pub struct Plan {
     pub originals: PathBuf,
 }
 
-/// Recovers and starts the cluster, or finishes an interrupted recovery. None if `confirm` declines.
+/// Recovers and starts the cluster, or finishes an interrupted recovery.
+/// A failure of `confirm` leaves the cluster as it is.
 pub async fn recover(
     name: &str,
     replicas: &dyn Replicas,
-
-    confirm: impl FnOnce(&Plan) -> Result<bool>,
-) -> Result<Option<Plan>> {
+    confirm: impl FnOnce(&Plan) -> Result<()>,
+) -> Result<Plan> {
     let (mut spec, _lock) = ClusterSpec::locked(name).await?;
+    let nodes_lock = Lock::nodes(name)?;
     let plan = match confirmed_plan(&spec)? {
         Some(plan) => plan,
         None => {
             let (node, survivors) = survivors(&spec, replicas)?;
             let work = spec.node_dir(node).join(WORK);
             let built = build(&spec, node, &survivors, replicas);
-            match built.and_then(|plan| Ok(confirm(&plan)?.then_some(plan))) {
-                Ok(Some(plan)) => {
+            match built.and_then(|plan| confirm(&plan).map(|()| plan)) {
+                Ok(plan) => {
                     replace_file(
                         &work.join(PLAN),
                         &serde_json::to_string(&plan).map_err(Failure::new)?,
@@ -94,6 +96,7 @@ pub async fn recover(
         }
     };
     switch(&mut spec, &plan)?;
+    drop(nodes_lock);
     let options = UpOptions {
         name: name.to_owned(),
         ..UpOptions::default()
@@ -101,7 +104,7 @@ pub async fn recover(
     up_locked(&options).await?;
     crate::up::wait_serving(&spec).await?;
     rename(&spec.node_dir(plan.node).join(WORK), &plan.originals)?;
-    Ok(Some(plan))
+    Ok(plan)
 }
 
 /// True if a recovery has set a node's data aside, and has not replaced it yet.

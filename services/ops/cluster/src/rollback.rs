@@ -6,34 +6,39 @@
 use std::time::Duration;
 
 use dbos_operation::{Failure, Progress, Result, UNKNOWN, code_of};
-use kernel_api::admin::{Administration, RollbackProgress, RollbackStage};
+use kernel_api::admin::{Administration, RollBack, RollbackProgress, RollbackStage};
 use provenance::governance::KeptErasures;
 
 use crate::home::ClusterSpec;
 use crate::members::{any_running, with};
-use crate::{process, restored_shares};
+use crate::process;
 
 const LOOK: Duration = Duration::from_millis(100);
-
-pub use super::restored_shares::Share;
 
 pub struct RolledBack {
     /// The final state, with the tables and objects that have changed.
     pub progress: RollbackProgress,
-    /// The revoked shares that have returned. The rollback stands even if they cannot be listed.
-    pub shares: Result<Vec<Share>>,
     /// Whether `governance.forgotten` has all its earlier rows.
     pub erasures: Result<()>,
 }
 
 /// Rolls back `tables`, or all if there are none. `to` is a result of `dbos_text::times::past_utc`.
-pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<RolledBack> {
+pub async fn roll_back(
+    spec: &ClusterSpec,
+    to: &str,
+    tables: &[String],
+    restores_access: bool,
+) -> Result<RolledBack> {
     let node = any_running(spec)?;
     let erasures = KeptErasures::read(&spec.urls()).await?;
-    let tables = &with_block_claims(spec, to, tables).await?;
+    let request = &RollBack {
+        time: to.to_owned(),
+        tables: with_block_claims(spec, to, tables).await?,
+        restores_access,
+    };
     // Another one by then, if that one has died.
     let node = with(spec, node, async |a| {
-        let begun = a.roll_back_tables(to, tables).await.map(|()| a.node as u16);
+        let begun = a.roll_back(request.clone()).await.map(|()| a.node as u16);
         begun.map_err(|error| match error.sqlstate() {
             sqlstate::INVALID_DATETIME_FORMAT => error
                 .hint("--to is a time, an interval back from now such as -90s, a commit stamp, or a snapshot"),
@@ -48,9 +53,8 @@ pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Resul
             false => code_of(&failure.sqlstate),
         };
         return Err(Failure {
-            code,
-            message: format!("{} ({})", failure.message, failure.sqlstate),
             hint: failure.hint,
+            ..Failure::with_code(code, format!("{} ({})", failure.message, failure.sqlstate))
         });
     }
     let erasures = erasures.restore(&spec.urls()).await.map_err(|failure| {
@@ -58,12 +62,7 @@ pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Resul
             format!("the rollback is done, but governance.forgotten may lack erasures: {failure}");
         Failure::new(message).hint("run `dbos forget` again for the subjects that it lacks")
     });
-    let shares = restored_shares::find(spec, progress.before.unwrap_or_default()).await;
-    Ok(RolledBack {
-        progress,
-        shares,
-        erasures,
-    })
+    Ok(RolledBack { progress, erasures })
 }
 
 /// Adds the claims of direct writes, if the blocks of parallel files return to a moment that had one.

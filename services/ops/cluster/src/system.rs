@@ -40,7 +40,7 @@ pub fn up(options: &UpOptions, with_dashboard: bool) -> LocalBoxFuture<'_, Resul
 
 async fn start(options: &UpOptions, with_dashboard: bool) -> Result<System> {
     check_name(&options.name)?;
-    let _lock = Lock::take(&options.name).await?;
+    let _lock = Lock::take_starting_nodes(&options.name).await?;
     let mut interrupts = Interrupts::listen()?;
     ClusterSpec::remove_unfinished(&options.name, data_directory(options)?)?;
     let nodes = up_locked(options).await?;
@@ -134,6 +134,7 @@ pub async fn down(name: &str) -> Result<Stopped> {
     dashboard::stop(&spec)?;
     let workers = background::stop(&spec)?;
     super::mounts::warn(&spec).await;
+    let _nodes_lock = Lock::nodes(name)?;
     let nodes = process::stop(&spec, spec.ids().into_iter())?;
     Ok(Stopped {
         spec,
@@ -147,6 +148,7 @@ pub async fn down(name: &str) -> Result<Stopped> {
 pub fn destroy(spec: &ClusterSpec) -> Result<()> {
     spec.owns_data()?;
     let _progress = Progress::start(format!("removing cluster {}", spec.name));
+    let _nodes_lock = Lock::nodes(&spec.name)?;
     dashboard::remove(spec)?;
     supervisor::stop(spec)?;
     for worker in background::all(spec) {

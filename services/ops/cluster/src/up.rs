@@ -68,7 +68,7 @@ pub struct Started {
 /// interrupted; of nodes that did not come up the logs are kept.
 pub async fn up(options: &UpOptions) -> Result<Started> {
     check_name(&options.name)?;
-    let _lock = Lock::take(&options.name).await?;
+    let _lock = Lock::take_starting_nodes(&options.name).await?;
     up_locked(options).await
 }
 
@@ -80,13 +80,21 @@ pub fn up_locked(options: &UpOptions) -> LocalBoxFuture<'_, Result<Started>> {
 async fn start(options: &UpOptions) -> Result<Started> {
     // Before anything is made.
     let mut interrupts = Interrupts::listen()?;
+    let nodes_lock = Lock::nodes(&options.name)?;
     let (spec, created) = match ClusterSpec::load(&options.name)? {
         Some(spec) => (existing(spec, options)?, false),
         None => (interrupts.during(create(options)).await?, true),
     };
     local_users::warn_if_open(&spec, options);
     let missing = startable::nodes(&spec)?;
-    let result = interrupts.during(start_all(&spec, &missing, created)).await;
+    let spawned = missing
+        .iter()
+        .try_for_each(|node| process::start(&spec, *node).map(drop));
+    drop(nodes_lock);
+    let result = match spawned {
+        Ok(()) => interrupts.during(wait_all(&spec, &missing, created)).await,
+        Err(failure) => Err(failure),
+    };
     match result {
         Ok(started) => Ok(Started {
             spec,
@@ -94,6 +102,7 @@ async fn start(options: &UpOptions) -> Result<Started> {
             started,
         }),
         Err(mut failure) => {
+            let _nodes_lock = Lock::nodes(&spec.name)?;
             process::stop(&spec, missing.iter().copied())?;
             if created {
                 if failure.code != INTERRUPTED {
@@ -128,6 +137,7 @@ fn existing(mut spec: ClusterSpec, options: &UpOptions) -> Result<ClusterSpec> {
     options
         .allow_local_users
         .map_or(Ok(()), |allow| local_users::set(&spec, allow))?;
+    local_users::close_unless_open(&spec);
     if spec.demo {
         // Whoever goes on with what a demo left wants to keep it.
         spec.demo = false;
@@ -181,11 +191,8 @@ async fn create(options: &UpOptions) -> Result<ClusterSpec> {
     Ok(spec)
 }
 
-/// Starts the nodes, and returns those that run.
-async fn start_all(spec: &ClusterSpec, nodes: &[u16], created: bool) -> Result<Vec<u16>> {
-    for node in nodes {
-        process::start(spec, *node)?;
-    }
+/// Waits for the nodes that have just been started, and returns those that run.
+async fn wait_all(spec: &ClusterSpec, nodes: &[u16], created: bool) -> Result<Vec<u16>> {
     let mut started = nodes.to_vec();
     if created {
         wait_ready(spec, nodes).await?;
@@ -214,7 +221,7 @@ async fn wait_majority(spec: &ClusterSpec, nodes: &mut Vec<u16>) -> Result<()> {
         };
         nodes.retain(|other| *other != node);
         let ended = process::daemon(spec, node).failure(what);
-        process::stop(spec, [node].into_iter())?;
+        Lock::nodes(&spec.name).and_then(|_lock| process::stop(spec, [node].into_iter()))?;
         if spec.ids().len() == 1 {
             return Err(ended);
         }
@@ -338,7 +345,9 @@ async fn wait_led(spec: &ClusterSpec, nodes: &[u16], wanted: usize) -> Result<()
                 return Err(process::daemon(spec, *node).failure("ended while starting"));
             }
         }
-        match least_leaders(spec, nodes).await {
+        let asked = tokio::time::timeout(READY_TIMEOUT, least_leaders(spec, nodes)).await;
+        let silent = |_| Err(NotReady::Yet(Failure::new("a node does not respond")));
+        match asked.unwrap_or_else(silent) {
             Ok(leaders) if leaders >= wanted => return Ok(()),
             Ok(leaders) => {
                 last = format!(

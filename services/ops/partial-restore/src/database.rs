@@ -4,6 +4,7 @@
 //! each such database whose lock is free.
 
 use dbos_operation::{Failure, Interrupts, Progress, Result, notify};
+use dbos_text::escape;
 use provenance::governance::Session;
 
 use crate::connection::Connection;
@@ -13,6 +14,7 @@ use crate::{Backup, Copied, Count, Request, check_name, quoted};
 
 const PREFIX: &str = "dbos_restoring_";
 const RELATIONS: &str = include_str!("../sql/relations.sql");
+const CLOSE: &str = include_str!("../sql/close_database.sql");
 const FORMER_OIDS: &str = include_str!("../sql/former_oids.sql");
 /// A materialized view's query must see the database's values of these.
 const RESET_FORMATS: &str =
@@ -21,6 +23,7 @@ const LOCK: &str = "SELECT pg_try_advisory_lock($1::int8)";
 
 pub struct Plan {
     name: String,
+    restores_access: bool,
 }
 
 impl Plan {
@@ -39,7 +42,10 @@ impl Plan {
             return Err(Failure::new(format!("the database {name:?} exists already")).hint(hint));
         }
         dump::require_program().await?;
-        Ok(Self { name })
+        Ok(Self {
+            name,
+            restores_access: request.restores_access,
+        })
     }
 
     pub async fn copy(self, backup: &Backup<'_>, cluster: &Connection) -> Result<Copied> {
@@ -56,7 +62,13 @@ impl Plan {
         cluster.run(&create).await?;
         let copied = async {
             let rows = interrupts
-                .during(fill(&backup.database, cluster, &staged, &definitions))
+                .during(fill(
+                    &backup.database,
+                    cluster,
+                    &staged,
+                    &definitions,
+                    self.restores_access,
+                ))
                 .await?;
             backup.erasures.check().await?;
             cluster
@@ -71,6 +83,13 @@ impl Plan {
         if count.is_err() && drop_staged(cluster, &staged).await.is_err() {
             notify(format!(
                 "the next restore of a database drops the unfinished {staged}"
+            ));
+        }
+        if count.is_ok() && !self.restores_access {
+            notify(format!(
+                "only its owner may connect to {0}, which has the privileges of the backup's time: \
+                 check them, then GRANT CONNECT ON DATABASE {0}",
+                escape::line(&quoted(&self.name))
             ));
         }
         Ok(Copied {
@@ -114,6 +133,7 @@ async fn fill(
     cluster: &Connection,
     staged: &str,
     definitions: &Definitions,
+    restores_access: bool,
 ) -> Result<u64> {
     let target = cluster.database(staged, "the running cluster").await?;
     target
@@ -121,6 +141,10 @@ async fn fill(
         .await?;
     let progress = Progress::start("creating objects");
     target.run_all(&definitions.before_rows).await?;
+    // The temporary node holds its work, as every restored cluster does.
+    target
+        .run(&format!("ALTER DATABASE {staged} RESET dbos.held_before"))
+        .await?;
     progress.finish();
     // The database now has its settings, such as the time zone, which only a new session takes.
     let target = cluster.database(staged, "the running cluster").await?;
@@ -150,6 +174,9 @@ async fn fill(
         ))
         .await?;
     target.run_all(&definitions.privileges).await?;
+    if !restores_access {
+        target.run_all(&target.texts(CLOSE, &[]).await?).await?;
+    }
     target.run("COMMIT").await?;
     target.run(RESET_FORMATS).await?;
     target.run_all(&refreshes).await?;

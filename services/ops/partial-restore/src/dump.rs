@@ -26,6 +26,10 @@ impl Definitions {
     /// `selection` is an option of pg_dump.
     pub async fn read(source: &Connection, selection: Option<&str>) -> Result<Self> {
         let mut all = Self::default();
+        // An empty parameter only hides a variable. pg_dump gets none, and may not know the name.
+        let mut url = dbos_client::Parameters::parse(&source.urls[0])?;
+        url.retain(|_, value| !value.is_empty());
+        let url = url.to_string();
         // A later `--create` would define the database twice.
         for (is_early, args) in [
             (
@@ -37,7 +41,7 @@ impl Definitions {
                 ["--section=post-data", selection.unwrap_or("--format=plain")],
             ),
         ] {
-            let script = pg_dump(&[args[0], args[1], "--encoding=UTF8", &source.urls[0]]).await?;
+            let script = pg_dump(&[args[0], args[1], "--encoding=UTF8", &url]).await?;
             for statement in statements(&script) {
                 all.add(statement, is_early);
             }

@@ -10,6 +10,7 @@ mod database;
 mod dump;
 mod erasures;
 mod files;
+mod protection;
 mod rows;
 mod scratch;
 mod table;
@@ -43,6 +44,9 @@ pub struct Request<'a> {
     pub new_name: Option<&'a str>,
     /// Allows replacing the rows of an existing table, or whatever is at a path.
     pub replace: bool,
+    /// A new table or database gets the backup's owner and privileges. Otherwise it opens to no role
+    /// but its owner, because the cluster does not know what was revoked before a DROP.
+    pub restores_access: bool,
 }
 
 /// What has appeared in the running cluster.
@@ -122,6 +126,9 @@ pub async fn restore<T>(
             );
         }
     };
+    if matches!(plan, Plan::Database(_)) && cluster.has_database(name).await? {
+        protection::of_database(&live().await?, &backup.database, request.restores_access).await?;
+    }
     let copied = match plan {
         Plan::Database(plan) => plan.copy(&backup, &cluster).await,
         Plan::Table(plan) => plan.copy(&backup).await,

@@ -61,8 +61,9 @@ impl Scratch {
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .spawn()?;
-        // The environment's demands for TLS are meant for the running cluster.
-        let url = format!("postgres://dbos@{sql}/dbos?sslmode=disable&channel_binding=disable");
+        // The environment's demands and settings are meant for the running cluster.
+        let url = format!("postgres://dbos@{sql}/dbos?sslmode=disable&options=")
+            + &dbos_client::without_inherited_demands();
         Ok(Self {
             urls: vec![url],
             keeper,

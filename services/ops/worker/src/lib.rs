@@ -303,8 +303,8 @@ fn location(target: &Target) -> Result<Option<ClusterLocation>> {
             urls: urls.join(","),
         }));
     }
-    let urls = target.urls()?.join(",");
-    let servers = dbos_client::Target::parse(&urls)?;
+    let servers = dbos_client::Target::parse(&target.urls()?.join(","))?;
+    let urls = servers.urls().join(",");
     let logs_in = servers.logins().iter().any(Login::has_credentials);
     Ok((!logs_in).then_some(ClusterLocation {
         data_home: None,

@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use dbos_client::{Login, Node, ServerKind, url_encode, without_password};
+use dbos_client::{CREDENTIAL_VARIABLES, Login, Node, ServerKind, url_encode, without_password};
 use dbos_cluster::Target;
 use dbos_cluster::security::ADMINISTRATOR;
 use dbos_operation::Result;
@@ -39,7 +39,8 @@ impl TaskLogins {
             ServerKind::KernelDb => without_password(first),
             ServerKind::PostgreSql => first.to_owned(),
         };
-        let is_passed_on = |name: &str| ["PGSSLMODE", "PGSSLROOTCERT"].contains(&name);
+        let is_passed_on =
+            |name: &str| name.starts_with("PG") && !CREDENTIAL_VARIABLES.contains(&name);
         let variable = |name: &str| std::env::var(name).ok().filter(|_| is_passed_on(name));
         let login = Login::parse_with(&first, variable)?;
         let roots = login.roots().map(std::path::absolute).transpose()?;

@@ -18,10 +18,11 @@ CREATE OR REPLACE FUNCTION provenance.alert_audit_end(in_after timestamptz) RETU
                          WHERE at > in_after AND at <= now() - interval '3 seconds' ORDER BY at LIMIT 10000) s
 $$;
 
--- True if a worker should call run_alerts. It writes nothing and decodes no event.
+-- True if a worker should call run_alerts. It writes nothing and decodes no event. A restored
+-- cluster raises no alert until its work is released.
 CREATE OR REPLACE FUNCTION provenance.alerts_due() RETURNS bool LANGUAGE sql AS $$
     SELECT EXISTS (SELECT 1 FROM provenance.alert_state s
-                   WHERE s.home = 0 AND s.next_at <= now()
+                   WHERE s.home = 0 AND s.next_at <= now() AND coalesce(current_setting('dbos.held_before', true), '') = ''
                      AND EXISTS (SELECT 1 FROM provenance.alert WHERE home = 0 AND enabled)
                      AND (EXISTS (SELECT 1 FROM provenance.alert_backlog())
                           OR provenance.alert_audit_end(s.audit_at) IS NOT NULL))

@@ -1,2 +1,4 @@
 SELECT depth::text, source, kind, target, at::text
-FROM provenance.downstream($1::text, $3::text::interval, $2::text::timestamptz, $4::int4) e ORDER BY e.depth, e.at, 2, 4
+FROM provenance.downstream(provenance.with_partial($1::text, $3::bool), $4::text::interval, $2::text::timestamptz,
+                         $5::int4) e
+ORDER BY e.depth, e.at, 2, 4

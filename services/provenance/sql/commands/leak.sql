@@ -1,2 +1,4 @@
 SELECT depth::text, source, kind, target, at::text
-FROM provenance.leak($1::text, $5::text, $3::text::interval, $2::text::timestamptz, $4::int4) e ORDER BY e.depth
+FROM provenance.leak(provenance.with_partial($1::text, $3::bool), $6::text, $4::text::interval, $2::text::timestamptz,
+                     $5::int4) e
+ORDER BY e.depth

@@ -1,5 +1,5 @@
--- Records that the live rows of $1 are erased, with the marks that applied. What an earlier
--- attempt has found stays.
+-- Records that the live rows of $1 are erased, with the marks that applied and those of the
+-- dropped tables $2. What an earlier attempt has found stays.
 UPDATE governance.forgotten SET erasure = jsonb_build_object(
     'subject', subject,
     'linked', coalesce(erasure -> 'linked', '[]'),
@@ -15,5 +15,6 @@ UPDATE governance.forgotten SET erasure = jsonb_build_object(
                         LEFT JOIN pg_attribute a
                             ON a.attrelid = t.table_oid AND a.attnum = n.number AND NOT a.attisdropped))), '[]')
         FROM dbos.personal_tables t
-        JOIN pg_attribute s ON s.attrelid = t.table_oid AND s.attname::text = t.subject_column))
+        JOIN pg_attribute s ON s.attrelid = t.table_oid AND s.attname::text = t.subject_column)
+        || (SELECT coalesce(jsonb_agg(d::jsonb), '[]') FROM unnest($2::text[]) d))
 WHERE subject = $1

@@ -1,9 +1,7 @@
 -- The captured tables that were dropped, or whose capture was turned off: oid, name, whether dropped,
--- whether by the actor, by whom, and when. The parameters are those of summary.sql.
+-- whether by the user $3, by whom, and when. $1, $2: the period; $4: the prefix of the user's task logins.
 SELECT (d ->> 'oid')::int8::oid, d ->> 'table', event = 'table_dropped',
-       (($3::text IS NULL OR user_name = $3 OR starts_with(user_name, $5::text))
-        AND ($4::text IS NULL AND $7::int8[] IS NULL OR d ->> 'job' = $4)
-        AND ($6::text IS NULL OR d ->> 'workflow' = $6)) IS TRUE,
+       (user_name = $3::text OR starts_with(user_name, $4::text)) IS TRUE,
        coalesce(user_name, ''), at::text
 FROM (SELECT at, event, user_name,
              CASE WHEN event IN ('table_dropped', 'capture_stopped') THEN detail::jsonb END AS d

@@ -25,6 +25,7 @@ use crate::governance as sql;
 use crate::governance::{Session, Spelling};
 use events::Journals;
 pub use purge::{NodeReport, PurgeReport};
+use report::Unsearched;
 pub use report::{Backup, Report};
 
 const COMPLETE: &str = "UPDATE governance.forgotten SET completed_at = now(), \
@@ -38,7 +39,7 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 pub struct Request<'a> {
     /// The people, as the subject columns spell them.
     pub subjects: &'a [String],
-    /// Confirms that the rows in [`Report::uncertain`] are other people's.
+    /// Confirms that [`Report::uncertain`] and [`Report::unsearched`] hold no values of the subjects.
     pub keep_uncertain: bool,
     /// How long to wait for the nodes to rewrite their files.
     pub timeout: Duration,
@@ -71,7 +72,9 @@ pub trait Copies {
 pub async fn preview(session: &mut Session<'_>, request: &Request<'_>) -> Result<Vec<String>> {
     if !session.is_superuser().await? {
         return Err(Failure::new("only a superuser can forget a subject"));
-    } else if session.query(sql::TABLES, &[]).await?.is_empty() {
+    } else if session.query(sql::TABLES, &[]).await?.is_empty()
+        && session.query(sql::DROPPED_TABLES, &[]).await?.is_empty()
+    {
         let failure = Failure::new("no table of this database has personal columns");
         return Err(failure.hint("mark them with `dbos governance mark`"));
     }
@@ -94,8 +97,13 @@ pub fn forget<'a>(
 /// Describes the live rows that have personal values of the subjects.
 async fn remaining(session: &mut Session<'_>, request: &Request<'_>) -> Result<Vec<String>> {
     let mut found = Vec::new();
+    let dropped = session.query(sql::DROPPED_TABLES, &[]).await?;
+    let types: Vec<u32> = dropped.iter().map(|row| row.get(0)).collect();
     for subject in request.subjects {
-        for table in session.tables_of(subject, request.spelling).await? {
+        for table in session
+            .tables_beside(&types, subject, request.spelling)
+            .await?
+        {
             let rows: i64 = session.value(&table.count_query, &[subject]).await?;
             if rows > 0 {
                 found.push(format!(
@@ -120,7 +128,9 @@ async fn erase(
     for subject in request.subjects {
         let statement: String = session.value(sql::REQUEST, &[subject]).await?;
         report.rows += session.execute(&statement, &[]).await?;
-        session.execute(sql::ERASED, &[subject]).await?;
+        let dropped = session.query(sql::DROPPED_TABLES, &[]).await?;
+        let marks: Vec<String> = dropped.iter().map(|row| row.get(1)).collect();
+        session.execute(sql::ERASED, &[subject, &marks]).await?;
     }
     // If the cluster is lost during the long steps, its backups already know of the erasure.
     update_backups(session, request.copies).await?;
@@ -149,6 +159,10 @@ async fn erase(
     );
     if !report.uncertain.is_empty() && !request.keep_uncertain {
         report.obstacles.push(UNCERTAIN.into());
+    }
+    if !request.keep_uncertain {
+        let unsearched = report.unsearched.iter().map(Unsearched::obstacle);
+        report.obstacles.extend(unsearched);
     }
     report.complete = report.obstacles.is_empty();
     if report.complete {

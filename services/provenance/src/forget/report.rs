@@ -32,10 +32,20 @@ pub struct Unsearched {
     pub table: String,
 }
 
+impl Unsearched {
+    pub(super) fn obstacle(&self) -> String {
+        let Self { snapshot, table } = self;
+        format!(
+            "the snapshot {snapshot} holds the dropped table {table} without marks: run \
+             `dbos snapshot rm`, or pass --keep-uncertain if that table has no personal data"
+        )
+    }
+}
+
 #[derive(Serialize)]
 pub struct Backup {
     pub directory: String,
-    /// False without an error if the backups are not on this machine.
+    /// False without an error if the user has chosen to skip the store.
     pub updated: bool,
     pub error: Option<String>,
 }

@@ -10,9 +10,6 @@ use super::Session;
 const DATABASES: &str =
     "SELECT datname::text FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate";
 const READ: &str = "SELECT to_jsonb(f)::text FROM governance.forgotten f";
-/// The rollback may have made the database read-only again. The installer has a connection of its
-/// own, so the setting is part of the URL.
-const MAY_WRITE: &str = "&options=-c%20default_transaction_read_only%3Doff";
 const RESTORE: &str = include_str!("../../sql/governance/restore_forgotten.sql");
 
 /// Each database that has erasures, with its rows as JSON.
@@ -39,8 +36,10 @@ impl KeptErasures {
                 continue;
             }
             let mut urls = db::in_database(target.urls()?, database);
+            // The rollback may have made the database read-only again. The installer has a
+            // connection of its own, so the setting is part of the URL.
             for url in &mut urls {
-                url.push_str(MAY_WRITE);
+                *url = dbos_client::with_setting(url, "default_transaction_read_only", "off");
             }
             let mut session = Session::of_cluster(&urls).await?;
             if !session.is_installed().await? {

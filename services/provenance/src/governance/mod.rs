@@ -28,6 +28,7 @@ pub(crate) const ADD_UNCERTAIN: &str = include_str!("../../sql/governance/add_un
 pub(crate) const ARCHIVE_REQUEST: &str = include_str!("../../sql/governance/archive_request.sql");
 pub(crate) const BACKUPS: &str = include_str!("../../sql/governance/backups.sql");
 pub const DECLARE: &str = include_str!("../../sql/governance/declare.sql");
+pub(crate) const DROPPED_TABLES: &str = include_str!("../../sql/governance/dropped_tables.sql");
 pub(crate) const ERASED: &str = include_str!("../../sql/governance/erased.sql");
 pub(crate) const HAS_ARCHIVE: &str = include_str!("../../sql/governance/has_archive.sql");
 pub const MARK: &str = include_str!("../../sql/governance/mark.sql");

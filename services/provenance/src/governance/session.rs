@@ -153,20 +153,29 @@ impl<'a> Session<'a> {
     /// The tables whose subject column can hold `subject`. It refuses a spelling such as `007`, which
     /// would silently match no row.
     pub async fn tables_of(&mut self, subject: &str, spelling: Spelling) -> Result<Vec<Table>> {
-        let (rows, mut tables, mut other) = (self.query(sql::TABLES, &[]).await?, Vec::new(), None);
-        for row in &rows {
-            match spelling(subject, row.get(1)) {
-                Some(own) if own == subject => tables.push(Table {
-                    name: row.get(0),
-                    count_query: row.get(2),
-                }),
-                own => other = own.or(other),
-            }
+        self.tables_beside(&[], subject, spelling).await
+    }
+
+    /// As [`Self::tables_of`], but it also accepts a subject that one of `other_types` can hold.
+    pub(crate) async fn tables_beside(
+        &mut self,
+        other_types: &[u32],
+        subject: &str,
+        spelling: Spelling,
+    ) -> Result<Vec<Table>> {
+        let rows = self.query(sql::TABLES, &[]).await?;
+        let fits = |type_oid| spelling(subject, type_oid).is_some_and(|own| own == subject);
+        let mut types = other_types.to_vec();
+        types.extend(rows.iter().map(|row| row.get::<_, u32>(1)));
+        if types.is_empty() || types.iter().copied().any(fits) {
+            let fitting = rows.iter().filter(|row| fits(row.get(1)));
+            let tables = fitting.map(|row| Table {
+                name: row.get(0),
+                count_query: row.get(2),
+            });
+            return Ok(tables.collect());
         }
-        if rows.is_empty() || !tables.is_empty() {
-            return Ok(tables);
-        }
-        let hint = match other {
+        let hint = match types.iter().find_map(|own| spelling(subject, *own)) {
             Some(spelling) => format!("spell it {spelling}"),
             None => "`dbos governance status` shows the subject columns".to_owned(),
         };

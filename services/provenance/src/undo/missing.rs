@@ -1,18 +1,85 @@
-//! Finds what the retained events do not show: removed events, dropped tables, and writes while
-//! capture was off.
+//! Finds what the retained events do not show: removed events, dropped tables, tables that the
+//! caller may not read, and writes while capture was off.
 
 use std::time::SystemTime;
 
+use dbos_client::Params;
 use tokio_postgres::Client;
 
+use super::report::listed;
 use super::table::Table;
-use super::{Request, Result, Undo};
+use super::{Request, Result, Undo, files};
 
 const REMOVED: &str = include_str!("../../sql/undo/removed.sql");
 const ENDED_CAPTURES: &str = include_str!("../../sql/undo/ended_captures.sql");
+const COVERAGE: &str = include_str!("../../sql/undo/coverage.sql");
+const PREDATES_NOTES: &str = include_str!("../../sql/undo/predates_notes.sql");
 const MAY_READ_AUDIT: &str = "SELECT has_table_privilege('pg_catalog.dbos_audit', 'SELECT')";
 
 impl Undo {
+    /// True if the kernel has noted the actor's changes that have no events. It does so for jobs,
+    /// workflows and merges, but not for a user's other statements. Refuses if notes began too late.
+    pub(super) async fn check_notes(&mut self, client: &Client) -> Result<bool> {
+        let request = &self.request;
+        if request.job.is_none() && request.workflow.is_none() && request.merges.is_empty() {
+            return Ok(false);
+        }
+        let row = client.query_one(PREDATES_NOTES, &[&request.since]).await?;
+        let predates_notes: bool = row.get(0);
+        if predates_notes && self.wanted.is_empty() {
+            let refusal = "the period begins before the end of the cluster's upgrade, so schema \
+                changes and writes without capture may be missing";
+            self.base.refusals.push(refusal.into());
+        }
+        Ok(!predates_notes)
+    }
+
+    /// True if the actor's writes to this table belong to the undo.
+    fn covers(&self, oid: u32, table: &str) -> bool {
+        if self.services.own(table) {
+            return table == files::TABLE && self.request.files.is_some();
+        }
+        self.is_wanted(oid)
+    }
+
+    /// Refuses if the actor may have written to a table without leaving the caller a trace.
+    pub(super) async fn check_coverage(&mut self, client: &Client, has_notes: bool) -> Result<()> {
+        let mut hidden = Vec::new();
+        let mut uncaptured = Vec::new();
+        for row in client.query(COVERAGE, &[&self.request.since]).await? {
+            let name: String = row.get(1);
+            let is_visible: bool = row.get(2);
+            let is_captured: bool = row.get(3);
+            let captured_since: Option<String> = row.get(4);
+            if !self.covers(row.get(0), &name) {
+                continue;
+            }
+            if !is_visible {
+                hidden.push(name);
+            } else if !is_captured {
+                uncaptured.push(name);
+            } else if let Some(time) = captured_since
+                // Its capture starts just after its creation. The audit table has its pauses.
+                && name != files::TABLE
+            {
+                uncaptured.push(format!("{name} (until {time})"));
+            }
+        }
+        if !hidden.is_empty() {
+            self.base.refusals.push(format!(
+                "this role cannot see whether these tables were written: {}",
+                listed(hidden)
+            ));
+        }
+        if !uncaptured.is_empty() && !has_notes {
+            self.base.refusals.push(format!(
+                "the user may have written to tables without capture: {}",
+                listed(uncaptured)
+            ));
+        }
+        Ok(())
+    }
+
     pub(super) async fn has_lost_events(&self, client: &Client, table: u32) -> Result<bool> {
         let Request { since, user, .. } = &self.request;
         let removed = client
@@ -34,7 +101,7 @@ impl Undo {
             let events = match oid {
                 None => "events".to_owned(),
                 Some(oid) => match Table::load(client, oid).await? {
-                    Some(table) if self.is_wanted(oid) && !table.is_service => {
+                    Some(table) if self.is_wanted(oid) && !self.services.own(&table.name) => {
                         format!("events of {}", table.name)
                     }
                     _ => continue,
@@ -47,55 +114,35 @@ impl Undo {
         Ok(())
     }
 
-    /// What the actor did is a refusal, and what others did is a note.
+    /// Finds the captured tables that a user has dropped, and the pauses of capture.
     pub(super) async fn check_captures(
         &mut self,
         client: &Client,
         until: SystemTime,
     ) -> Result<()> {
-        if !client
-            .query_one(MAY_READ_AUDIT, &[])
-            .await?
-            .get::<_, bool>(0)
-        {
-            let note = "dropped tables and pauses of capture are not shown, because this role \
-                        cannot read the audit table";
-            self.base.notes.push(note.into());
+        let may_read_audit: bool = client.query_one(MAY_READ_AUDIT, &[]).await?.get(0);
+        if !may_read_audit {
+            if self.wanted.is_empty() {
+                let refusal = "this role cannot see in the audit table whether tables were dropped";
+                self.base.refusals.push(refusal.into());
+            }
             return Ok(());
         }
-        let Request {
-            since, user, job, ..
-        } = &self.request;
-        let ended = client
-            .query(
-                ENDED_CAPTURES,
-                &[
-                    since,
-                    &until,
-                    user,
-                    job,
-                    &self.task_prefix,
-                    &self.request.workflow,
-                    &self.transactions,
-                ],
-            )
-            .await?;
-        for row in ended {
+        let Request { since, user, .. } = &self.request;
+        let params: Params = &[since, &until, user, &self.task_prefix];
+        for row in client.query(ENDED_CAPTURES, params).await? {
             let (oid, name): (u32, String) = (row.get(0), row.get(1));
             let (is_dropped, by_actor): (bool, bool) = (row.get(2), row.get(3));
             let (user, time): (String, String) = (row.get(4), row.get(5));
-            let table = Table::load(client, oid).await?;
-            if !self.is_wanted(oid) || table.is_some_and(|table| table.is_service) {
+            if !self.covers(oid, &name) {
                 continue;
             }
-            let stopped = format!(
-                "{user} turned the capture of {name} off at {time}, so later writes may be missing"
-            );
-            match (is_dropped, by_actor) {
-                (true, true) => self.base.refuse(&name, "it has been dropped"),
-                (true, false) => {}
-                (false, true) => self.base.refusals.push(stopped),
-                (false, false) => self.base.notes.push(stopped),
+            if !is_dropped {
+                self.base.refusals.push(format!(
+                    "{user} turned the capture of {name} off at {time}, so later writes may be missing"
+                ));
+            } else if by_actor {
+                self.base.refuse(&name, "it has been dropped");
             }
         }
         Ok(())

@@ -11,18 +11,22 @@ mod later;
 mod merges;
 mod missing;
 mod report;
+mod services;
 mod statements;
+mod summary;
 mod table;
 
 use std::time::SystemTime;
 
-use tokio_postgres::Client;
+use dbos_client::Params;
 use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, Row};
 
 use change::{Change, State};
 use files::{Files, Step};
 pub use merges::Merge;
 pub use report::Report;
+use services::Services;
 use table::Table;
 
 /// The events that one undo reverts at most.
@@ -33,7 +37,6 @@ const FILE_EVENTS_MAX: i64 = 3 * CHANGES_MAX;
 /// A change of leader or a deadlock aborts the reverting transaction.
 const ATTEMPTS_MAX: usize = 5;
 
-const SUMMARY: &str = include_str!("../../sql/undo/summary.sql");
 const CHANGES: &str = include_str!("../../sql/undo/changes.sql");
 const TASK_PREFIX: &str = include_str!("../../sql/undo/task_prefix.sql");
 /// Values are compared as text, and a policy must not hide a row from the comparison.
@@ -99,7 +102,7 @@ pub struct Request {
     /// Captured column names, each with its current name, or with none if it was dropped.
     pub columns: Vec<(String, Option<String>)>,
     pub on_conflict: OnConflict,
-    /// Revert the other tables if some cannot be restored or events are missing.
+    /// Revert the rest if some changes cannot be reverted, or may be missing from the events.
     pub partial: bool,
     /// With a client of the same database, files are reverted too.
     pub files: Option<dbos_client::Client>,
@@ -114,6 +117,7 @@ pub struct Undo {
     transactions: Option<Vec<i64>>,
     /// The oids of [`Request::tables`].
     wanted: Vec<u32>,
+    services: Services,
     tables: Vec<Table>,
     changes: Vec<Change>,
     files: Option<Files>,
@@ -140,14 +144,22 @@ impl Undo {
                 .get(0),
             request,
             wanted: Vec::new(),
+            services: Services::installed(client).await?,
             tables: Vec::new(),
             changes: Vec::new(),
             files: None,
             base: Report::default(),
         };
-        for object in undo.request.merges.iter().flat_map(|merge| &merge.objects) {
-            let note = format!("the merge's change of {object} is not reverted");
-            undo.base.notes.push(note);
+        for name in &undo.request.tables {
+            let sql = "SELECT $1::text::regclass::oid";
+            let oid = client.query_one(sql, &[name]).await?.get(0);
+            undo.wanted.push(oid);
+        }
+        let merges = undo.request.merges.iter();
+        let objects = report::listed(merges.flat_map(|merge| merge.objects.clone()));
+        if !objects.is_empty() && undo.wanted.is_empty() {
+            let refusal = format!("the merge's {}: {objects}", summary::SCHEMA_CHANGES);
+            undo.base.refusals.push(refusal);
         }
         undo.find_tables(client, until).await?;
         if !undo.tables.is_empty() {
@@ -155,7 +167,11 @@ impl Undo {
         }
         undo.read_files(client, until).await?;
         undo.check_removed(client).await?;
-        undo.check_captures(client, until).await?;
+        let has_notes = undo.check_notes(client).await?;
+        undo.check_coverage(client, has_notes).await?;
+        if !has_notes {
+            undo.check_captures(client, until).await?;
+        }
         Ok(undo)
     }
 
@@ -163,91 +179,29 @@ impl Undo {
         self.wanted.is_empty() || self.wanted.contains(&oid)
     }
 
-    async fn find_tables(&mut self, client: &Client, until: SystemTime) -> Result<()> {
-        let Request {
-            since, user, job, ..
-        } = &self.request;
-        for name in &self.request.tables {
-            let sql = "SELECT $1::text::regclass::oid";
-            self.wanted
-                .push(client.query_one(sql, &[name]).await?.get(0));
-        }
-        let mut total = 0;
-        let summary = client
-            .query(
-                SUMMARY,
-                &[
-                    since,
-                    &until,
-                    user,
-                    job,
-                    &self.task_prefix,
-                    &self.request.workflow,
-                    &self.transactions,
-                ],
-            )
-            .await?;
-        for row in summary {
-            if row.get(0) {
-                let time = text_of(client, row.get(5)).await?;
-                let refusal = format!("capture has a gap at {time}, so the period is not complete");
-                self.base.refusals.push(refusal);
-                continue;
-            }
-            let (oid, name, count): (u32, String, i64) = (row.get(1), row.get(2), row.get(3));
-            if !self.is_wanted(oid) {
-                continue;
-            }
-            match Table::load(client, oid).await? {
-                None => self.base.refuse(&name, "it has been dropped"),
-                Some(table) if table.is_service => self.base.services.push((table.name, count)),
-                Some(table) if row.get(4) => {
-                    let why = "it was truncated, and TRUNCATE records no rows";
-                    self.base.refuse(&table.name, why);
-                }
-                Some(table) => {
-                    total += count;
-                    self.tables.push(table);
-                }
-            }
-        }
-        match total > CHANGES_MAX {
-            true => Err(Error::Refused(format!(
-                "there are {total} changes, and one undo reverts at most {CHANGES_MAX}; \
-                 divide them with --table, or with --since and --until, the newest first"
-            ))),
-            false => Ok(()),
-        }
-    }
-
-    async fn events(
+    /// Runs a query that has the parameters of `summary.sql`, and then `more`.
+    async fn of_actor(
         &self,
         client: &Client,
+        sql: &str,
         until: SystemTime,
-        oids: &[u32],
-    ) -> Result<Vec<tokio_postgres::Row>> {
-        let Request {
-            since,
-            user,
-            job,
-            workflow,
-            ..
-        } = &self.request;
-        Ok(client
-            .query(
-                CHANGES,
-                &[
-                    since,
-                    &until,
-                    user,
-                    job,
-                    &self.task_prefix,
-                    workflow,
-                    &self.transactions,
-                    &oids,
-                ],
-            )
-            .await?)
+        more: Params<'_>,
+    ) -> Result<Vec<Row>> {
+        let request = &self.request;
+        let actor: Params = &[
+            &request.since,
+            &until,
+            &request.user,
+            &request.job,
+            &self.task_prefix,
+            &request.workflow,
+            &self.transactions,
+        ];
+        Ok(client.query(sql, &[actor, more].concat()).await?)
+    }
+
+    async fn events(&self, client: &Client, until: SystemTime, oids: &[u32]) -> Result<Vec<Row>> {
+        self.of_actor(client, CHANGES, until, &[&oids]).await
     }
 
     /// Files are reverted together or not at all, because a new file may hold what is left of an old one.
@@ -279,25 +233,17 @@ impl Undo {
             }
             match lost.first() {
                 Some(path) => format!(
-                    "the history no longer has {} of them, such as {path}; --partial reverts the others",
+                    "the history no longer has {} of them, such as {path}",
                     lost.len()
                 ),
                 None if is_complete => return Ok(()),
-                None => {
-                    "their events may have expired; --partial reverts those that remain".to_owned()
-                }
+                None => "their events may have expired".to_owned(),
             }
         } else {
             "the events of the table directory lack values".to_owned()
         };
-        let which = if self.files.is_some() {
-            "some files"
-        } else {
-            "files"
-        };
-        self.base
-            .notes
-            .push(format!("{which} are not reverted: {why}"));
+        let refusal = format!("files cannot be restored: {why}");
+        self.base.refusals.push(refusal);
         Ok(())
     }
 
@@ -433,9 +379,4 @@ impl Undo {
         }
         Ok((states, steps, report))
     }
-}
-
-async fn text_of(client: &Client, time: SystemTime) -> Result<String> {
-    let sql = "SELECT $1::timestamptz::text";
-    Ok(client.query_one(sql, &[&time]).await?.get(0))
 }

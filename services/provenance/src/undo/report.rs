@@ -10,6 +10,16 @@ use super::change::{Image, State};
 /// How many rows a report shows, and how many transactions of each dependent.
 pub(super) const SAMPLES_MAX: usize = 20;
 
+/// The first names, separated by commas, and the number of the others.
+pub(super) fn listed(names: impl IntoIterator<Item = String>) -> String {
+    let mut names = names.into_iter();
+    let first = Vec::from_iter(names.by_ref().take(SAMPLES_MAX)).join(", ");
+    match names.count() {
+        0 => first,
+        others => format!("{first} and {others} more"),
+    }
+}
+
 /// The number of events, and their transactions.
 type Uses = (i64, BTreeSet<i64>);
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dbos_text::json::string_length;
 use tokio_postgres::{Client, Row};
 
 use super::Result;
@@ -15,7 +16,6 @@ pub struct Table {
     pub oid: u32,
     /// Qualified and quoted.
     pub name: String,
-    pub is_service: bool,
     pub has_triggers: bool,
     pub omitted: Vec<String>,
     pub columns: Vec<Column>,
@@ -71,9 +71,8 @@ impl Table {
         Ok(Some(Self {
             oid,
             name: row.get(0),
-            is_service: row.get(1),
-            has_triggers: row.get(2),
-            omitted: row.get::<_, Option<_>>(3).unwrap_or_default(),
+            has_triggers: row.get(1),
+            omitted: row.get::<_, Option<_>>(2).unwrap_or_default(),
             columns: columns.iter().map(column).collect(),
             references: references.iter().map(reference).collect(),
             dropped: BTreeSet::new(),
@@ -201,15 +200,4 @@ fn parse(json: &str) -> std::result::Result<BTreeMap<String, Option<String>>, St
         rest = after;
     }
     serde_json::from_str(&quoted).map_err(|error| format!("an event cannot be read: {error}"))
-}
-
-/// The length of the JSON string at the start of `text`, with its quotes.
-fn string_length(text: &str) -> usize {
-    let mut is_escaped = true;
-    let end = text.bytes().position(|byte| {
-        let ends = byte == b'"' && !is_escaped;
-        is_escaped = byte == b'\\' && !is_escaped;
-        ends
-    });
-    end.map_or(text.len(), |end| end + 1)
 }

@@ -60,6 +60,8 @@ SUBMISSION_VARIABLES = (
 )
 # Prefixes of the variables that describe the submitting task's own rank.
 RANK_VARIABLES = ("PMI_", "PMIX_", "OMPI_MCA_schizo")
+# The start of the directory that ends with the submitting task's ranks.
+RANK_DIRECTORY = "/dev/shm/dbos-mpi-"
 # The variables of a gang's member.
 PARALLEL_NAMES = (
     "RANK",
@@ -96,14 +98,16 @@ def environment() -> dict[str, str]:
         if re.search("[\udc80-\udcff]", name + value):
             message = f"the variable {name!r} is not UTF-8, so the job does not get it"
             warnings.warn(message, stacklevel=4)
-        elif not _belongs_to_task(name):
+        elif not _belongs_to_task(name, value):
             variables[name] = value
     if options := _without_job(variables.pop("PGOPTIONS", "")):
         variables["PGOPTIONS"] = options
     return variables
 
 
-def _belongs_to_task(name: str) -> bool:
+def _belongs_to_task(name: str, value: str) -> bool:
+    if name.startswith("OMPI_MCA_") and value.startswith(RANK_DIRECTORY):
+        return True
     if name == "DBOS__VMID":
         return "DBOS_INSTANCE" in os.environ
     if name in PARALLEL_NAMES and "DBOS_GANG_RANK" in os.environ:

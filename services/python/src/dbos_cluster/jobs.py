@@ -11,6 +11,7 @@ from psycopg.types.json import Jsonb
 
 from . import inherit
 from .errors import JobFailed
+from .password import omit_password
 from .session import Row, Session, wait_slices
 
 UNFINISHED = ("pending", "running")
@@ -137,7 +138,9 @@ class Jobs:
         """
         if isinstance(command, str):
             raise TypeError("the command must be a list of words, such as ['sh', '-c', 'a | b']")
-        spec = inherit.defaults() | _with_named_directory(spec) | {"command": command}
+        defaults = inherit.defaults()
+        defaults["environment"] = omit_password(self.session, defaults["environment"])
+        spec = defaults | _with_named_directory(spec) | {"command": command}
         if spec.get("tasks"):
             spec["tasks"] = [_with_named_directory(task) for task in spec["tasks"]]
         spec = {key: value for key, value in spec.items() if value is not None}

@@ -114,8 +114,12 @@ class Subscription(_Source):
     def replay(self, *, offset: int | None = None, time: datetime | None = None) -> None:
         self._session.call("mq.replay", self.name, offset=offset, time=time)
 
-    def drop(self) -> None:
-        self._session.call("mq.unsubscribe", self.name)
+    def drop(self, *, force: bool = False) -> None:
+        """A durable group with messages or dead letters needs `force`."""
+        if force:
+            self._session.call("mq.drop_queue", self._PREFIX + self.name, True)
+        else:
+            self._session.call("mq.unsubscribe", self.name)
 
 
 @dataclass(frozen=True)

@@ -4,6 +4,7 @@ import os
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from datetime import datetime
 from typing import Any
 
 import psycopg
@@ -13,7 +14,7 @@ from psycopg.pq import TransactionStatus
 from psycopg.rows import dict_row
 from psycopg.types.json import Jsonb
 
-from .connection import CURRENT_ROLE, OwnConnection
+from .connection import OwnConnection, settings_of
 from .errors import Error, InTransaction
 
 Row = dict[str, Any]
@@ -31,29 +32,22 @@ class Session:
     def __init__(
         self, target: str | psycopg.Connection[Any], settings: Mapping[str, str] | None = None
     ) -> None:
-        self._settings = dict(settings or {})
         self._may_reconnect = self._is_owner = isinstance(target, str)
         self._open_transactions = 0
         self._pid = os.getpid()
+        self._connection: psycopg.Connection[Any]
         if isinstance(target, str):
             self.conninfo = target
-            self._connection = self._connect(self._settings)
+            self._connection = OwnConnection.open(target, dict(settings or {}))
         else:
             self.conninfo = make_conninfo(target.info.dsn, password=target.info.password or None)
             self._connection = target
 
-    def _connect(self, settings: Mapping[str, str]) -> psycopg.Connection[Any]:
-        connection = OwnConnection.open(self.conninfo)
-        for name, value in settings.items():
-            connection.execute(sql.SQL("SET {} = {}").format(sql.SQL(name), value))
-        return connection
-
     def _reconnect(self) -> None:
         old = self._connection
-        settings = {name: value for name, value in self._settings.items() if name != "role"}
-        if isinstance(old, OwnConnection) and old.role:
-            settings["role"] = old.role
-        new = self._connect(settings)
+        new = OwnConnection.open(
+            self.conninfo, old.settings if isinstance(old, OwnConnection) else {}
+        )
         if self._connection is old:  # Another thread may have been faster.
             self._connection = new
         self._pid = os.getpid()
@@ -79,16 +73,12 @@ class Session:
 
     def __reduce__(self) -> tuple[object, ...]:
         self.refuse_in_transaction("pickle a connection")
-        return Session, (self.conninfo, self._current_settings())
-
-    def _current_settings(self) -> dict[str, str]:
-        role = self.value(CURRENT_ROLE)
-        return self._settings | ({"role": role} if role else {})
+        return Session, (self.conninfo, settings_of(self.connection))
 
     def sibling(self, *, branch: str | None = None, snapshot: str | None = None) -> "Session":
-        """Opens another connection with the same login and the same current role."""
+        """Opens another connection with the same login, settings and current role."""
         conninfo = self.conninfo
-        settings = self._current_settings()
+        settings = settings_of(self.connection)
         if branch is not None:
             database = self.connection.info.dbname.partition("@")[0]
             conninfo = make_conninfo(conninfo, dbname=f"{database}@{branch}")
@@ -121,6 +111,8 @@ class Session:
                         stack.pop_all()  # Only the parent ends its transaction.
         finally:
             self._open_transactions -= 1
+        if isinstance(connection, OwnConnection) and os.getpid() == pid:
+            connection.note_settings()
 
     @property
     def in_transaction(self) -> bool:
@@ -154,11 +146,16 @@ class Session:
         query = sql.SQL("SELECT * FROM {}({})").format(
             sql.SQL(procedure), sql.SQL(", ").join(arguments)
         )
-        return self.rows(query, *values, *given.values())
+        return self.rows(query, *map(_with_zone, (*values, *given.values())))
 
     def call(self, procedure: str, /, *values: object, **options: object) -> Any:
         """As `call_rows`, for a procedure that returns one value."""
         return _first(self.call_rows(procedure, *values, **options))
+
+
+def _with_zone(value: object) -> object:
+    """In Python a naive time is local, whereas the server would read it in its own zone."""
+    return value.astimezone() if isinstance(value, datetime) else value
 
 
 def _has_transaction(connection: psycopg.Connection[Any]) -> bool:

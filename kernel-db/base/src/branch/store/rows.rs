@@ -61,7 +61,13 @@ impl BranchStore<'_> {
         self.trunk.set(StoreMode::AcceptHeads(false));
         let write = match base? {
             Some(_) => RowWrite::Put(self.writer.sign(None)),
-            None => RowWrite::Delete,
+            None => {
+                // A key that a program inserts and deletes again is a lock, which leaves no write.
+                if self.mode(key) == Mode::Plain && key[size_of::<u32>()..].starts_with(&[0, 0]) {
+                    self.note_read(key, &[]);
+                }
+                RowWrite::Delete
+            }
         };
         self.trunk.write(place, slot, write)
     }

@@ -10,6 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use crate::files::write_durably;
 use crate::protocol::{PROTOCOL, PROTOCOL_OLDEST, VersionFile};
 use kernel_base::error::{Error, Result};
+use kernel_base::format::raise_active;
 
 /// A row of `dbos.versions`. Always `active <= floor <= newest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -86,6 +87,7 @@ impl StoredVersions {
             write_durably(&self.path, &VersionFile { floor, active }.text())?;
             (current.floor, current.active) = (floor, active);
         }
+        raise_active(active);
         Ok(())
     }
 

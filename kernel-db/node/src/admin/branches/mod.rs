@@ -255,7 +255,7 @@ fn insert(mut record: Record, catalog: &Catalog, store: &mut dyn Store) -> Resul
         .filter(|_| has_room);
     record.branch.number = number.ok_or_else(|| {
         let message = format!("a cluster has at most {BRANCHES_MAX} branches, and a role at most {BRANCHES_OF_ROLE_MAX}");
-        Error::limit_exceeded(message).hint("remove one with `dbos branch drop`")
+        Error::limit_exceeded(message).hint("remove one with `dbos branch rm`")
     })?;
     record.insert(store)?;
     // The lock also keeps a repartitioning from beginning unseen.

@@ -48,7 +48,7 @@ const TELL_TIMEOUT: Duration = Duration::from_millis(500);
 /// What to do about a node that an operation waits for.
 pub fn absence_fix(node: u64) -> String {
     format!(
-        "run `dbos cluster restart {node}` on its machine, or `dbos cluster remove {node}` if it is gone for good"
+        "run `dbos cluster restart {node}` on its machine, or `dbos cluster rm {node}` if it is gone for good"
     )
 }
 

@@ -97,7 +97,7 @@ impl Purges {
             let message = "cannot purge during an upgrade";
             return Err(
                 Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                    .hint("upgrade all nodes first; `dbos cluster remove N` removes one that is gone for good"),
+                    .hint("upgrade all nodes first; `dbos cluster rm N` removes one that is gone for good"),
             );
         }
         let (id, report) = (rand::random_range(1..i64::MAX), Rc::default());

@@ -15,7 +15,7 @@ use kernel_base::transaction::Budget;
 use kernel_host::peers::placement::SYSTEM;
 use kernel_replication::txn_manager::Explicit;
 use kernel_sql::admin::Erasure;
-use kernel_sql::catalog::PG_TEMP;
+use kernel_sql::catalog::{PG_TEMP, Table, oid};
 use kernel_sql::quote::qualified;
 use kernel_sql::schema::erase_in_snapshot;
 use kernel_storage::Amendment;
@@ -57,8 +57,13 @@ impl NamedSnapshots {
     }
 
     /// The database and the name of each table that the moment at `stamp` holds without marks, and
-    /// that was dropped since. It may have had marks in between, but no erasure can know them.
-    pub async fn unsearched(&self, stamp: u64, deadline: Instant) -> Result<Vec<[String; 2]>> {
+    /// that was dropped since. It may have had marks in between, but `erasures` do not list them.
+    pub async fn unsearched(
+        &self,
+        stamp: u64,
+        erasures: &[Erasure],
+        deadline: Instant,
+    ) -> Result<Vec<[String; 2]>> {
         let list = self.snapshots.kept(deadline).await?;
         let Some(kept) = list.at(stamp) else {
             return Ok(Vec::new());
@@ -66,10 +71,20 @@ impl NamedSnapshots {
         let then = self.snapshots.catalog_of(kept, deadline).await?;
         let now = self.schema.catalog();
         let is_dropped = |id| now.table_by_oid(id).is_none();
+        let has_marks = |table: &Table| {
+            let mut marked = erasures.iter().flat_map(|erasure| &erasure.tables);
+            table.personal.is_some()
+                || marked.any(|mark| {
+                    // A migration may have replaced the table by another of the same name.
+                    let is_replaced = mark.name == qualified(&table.schema, &table.name)
+                        && table.column(&mark.subject.1).is_some();
+                    is_replaced
+                        || mark.oid == oid::table(table)
+                            && table.position_of(mark.subject.0).is_some()
+                })
+        };
         let tables = then.all_tables().filter(|table| {
-            table.personal.is_none()
-                && is_dropped(table.object_id())
-                && !table.schema.starts_with(PG_TEMP)
+            !has_marks(table) && is_dropped(table.object_id()) && !table.schema.starts_with(PG_TEMP)
         });
         let named = tables.filter_map(|table| {
             let database = then.object(then.database_of(&table.meta)?)?;

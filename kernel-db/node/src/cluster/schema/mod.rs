@@ -24,6 +24,7 @@ use tokio::time::Instant;
 use super::{Branches, Cluster, MaintenanceWork, Snapshots};
 use crate::protocol::{Publish, call, maintain};
 use kernel_base::error::Result;
+use kernel_base::format::Format;
 use kernel_base::schema_version::version_of;
 use kernel_host::monitor::EventKind;
 use kernel_host::peers::OnLoss;
@@ -85,6 +86,12 @@ impl Schema {
     #[inline]
     pub fn borrow_catalog(&self) -> Ref<'_, Arc<Catalog>> {
         self.catalog.borrow()
+    }
+
+    /// True if all nodes keep the starts of rights.
+    pub fn dates_rights(&self) -> bool {
+        let versions = self.cluster.event_loop.loops().node.versions.get();
+        Format::RightStarts.is_writable(versions.active)
     }
 
     /// For how long this loop has had its catalogue.

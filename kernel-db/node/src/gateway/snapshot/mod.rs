@@ -32,7 +32,7 @@ use kernel_pg_server::Outcome;
 use kernel_replication::txn::busy::LargeCommits;
 use kernel_sql::stream::RowStream;
 use kernel_sql::transaction::{SqlTransaction, schema_changed};
-pub(super) use reader::has_table_as;
+pub(super) use reader::is_read_as_planned;
 use reader::{ReadJob, Reader};
 
 /// Statements to run on a snapshot.
@@ -63,8 +63,12 @@ impl Gateway {
         let read = Arc::new(read);
         async move {
             let mut large = LargeCommits::Pass;
+            let mut reads_all = false;
             loop {
-                match gateway.read_once(&read, large).await {
+                match gateway.read_once(&read, large, reads_all).await {
+                    Err(error) if error.is_restart(Restart::OtherPartitions) && !reads_all => {
+                        reads_all = true;
+                    }
                     Err(error)
                         if error.is_restart(Restart::TableBusy) && large == LargeCommits::Pass =>
                     {
@@ -81,9 +85,10 @@ impl Gateway {
         &self,
         read: &Arc<SnapshotRead>,
         large: LargeCommits,
+        reads_all: bool,
     ) -> Result<Vec<Outcome>> {
         let system = self.views.for_tables(&system_tables(&read.plans)).await;
-        let snapshot = self.open_snapshot(read, large).await?;
+        let snapshot = self.open_snapshot(read, large, reads_all).await?;
         if read.stream.is_some() {
             // Rows that were sent cannot be taken back, so their plan must be current beforehand.
             self.schema.refresh(read.deadline).await?;

@@ -1,7 +1,7 @@
 //! Opens the snapshot of a read, and plans a statement for the schema of an earlier moment.
 //!
-//! A statement names today's tables, and runs under today's privileges. Within the history window
-//! today's catalogue says where their rows were (`Catalog::as_of`). A named snapshot has its own
+//! A statement names today's tables, and has the rights that its role had then and still has.
+//! Within the history window today's catalogue says where their rows were (`Catalog::as_of`). A named snapshot has its own
 //! catalogue, which also reaches back beyond rewrites and repartitionings (`Catalog::at_snapshot`).
 
 use std::collections::BTreeMap;
@@ -34,18 +34,23 @@ pub(super) struct Snapshot {
 }
 
 impl Gateway {
+    /// With `reads_all`, the snapshot has all partitions, whichever today's plans read.
     pub(super) async fn open_snapshot(
         &self,
         read: &SnapshotRead,
         large: LargeCommits,
+        reads_all: bool,
     ) -> Result<Snapshot> {
         let mut env = self.cluster.txn_env(Some(Arc::clone(&read.context)));
-        let (groups, moment) = match &read.scope {
+        let (mut groups, moment) = match &read.scope {
             ReadScope::Groups(groups) => (groups.clone(), self.moment_of(read, env.wall_us)?),
             ReadScope::SessionTime(ts) => {
                 (self.groups_as_of(read, &env)?, Some(Moment::Stamp(*ts)))
             }
         };
+        if reads_all {
+            groups = self.placement.partition_groups().collect();
+        }
         // Several attempts fit into the time in which a leader is looked for.
         let patience = Duration::from_millis(self.config.leader_wait_ms) / 4;
         let deadline = read.deadline.min(Instant::now() + patience);
@@ -171,10 +176,11 @@ impl Snapshot {
         if oldest >= plan.catalog.version {
             return Ok(None);
         }
-        let past = match &self.then {
+        let mut past = match &self.then {
             Some(then) => plan.catalog.at_snapshot(then),
             None => plan.catalog.as_of(oldest, newest),
         };
+        past.catalog.set_rights_version(oldest);
         self.store.refuse(past.without);
         self.store.find_present_rows(past.moved);
         let prepared = plan.over(past.catalog)?;

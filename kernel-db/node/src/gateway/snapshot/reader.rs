@@ -69,11 +69,20 @@ impl Reader {
         let mut statements = self.job.read.work.statements.clone();
         let mut retained_until_us = i64::MAX;
         let goes_back = self.snapshot.is_past && !self.snapshot.groups.is_empty();
-        for (plan, (statement, _)) in self.job.read.plans.iter().zip(&mut statements) {
+        for (plan, (statement, params)) in self.job.read.plans.iter().zip(&mut statements) {
             if goes_back
                 && !plan.is_ddl()
                 && let Some((earlier, until_us)) = self.snapshot.go_back(plan)?
             {
+                // The policies of that time may choose another key, or read further tables.
+                let has_all = self.snapshot.groups.len() >= self.snapshot.env.partitions as usize;
+                if !has_all
+                    && (earlier.may_leave_route()
+                        || earlier.route(params)? != statement.route(params)?)
+                {
+                    let message = "the plan for the earlier time needs further partitions";
+                    return Err(Error::restart(Restart::OtherPartitions, message));
+                }
                 self.job.catalog = Arc::clone(earlier.catalog());
                 retained_until_us = until_us;
                 *statement = Arc::new(earlier);
@@ -143,7 +152,7 @@ impl Snapshot {
             return false;
         };
         if let Some(then) = &self.then {
-            return has_table_as(then, table);
+            return is_read_as_planned(then, plan, table);
         }
         // The run on a thread reports an error of this lookup.
         let versions = self.store.briefly(|store| store.schemas(&self.groups));
@@ -151,10 +160,12 @@ impl Snapshot {
     }
 }
 
-/// True if an earlier catalogue has `table` with the same definition and storage.
-pub fn has_table_as(then: &Catalog, table: &Table) -> bool {
+/// True if an earlier catalogue has the plan's `table` with the same definition and storage, and if
+/// the plan's role could read it then.
+pub fn is_read_as_planned(then: &Catalog, plan: &CachedPlan, table: &Table) -> bool {
     let earlier = then.table_by_oid(table.meta.oid);
     earlier.is_some_and(|old| old.id == table.id && old.meta.version == table.meta.version)
+        && plan.prepared.catalog().could_read_all(table, then.version)
 }
 
 /// After the last read: the rows that a TRUNCATE took are there until `until_us`.

@@ -181,7 +181,7 @@ impl Gateway {
     ) -> Result<Vec<exec::StatementResult>> {
         let mut done = Vec::with_capacity(dynamic.statements.len());
         for ((plan, params), calls) in dynamic.statements.iter().zip(&dynamic.calls) {
-            open.env.seed = rand::random();
+            open.env.random.seed = rand::random();
             let request = Request {
                 encoded: None,
                 stream: None,

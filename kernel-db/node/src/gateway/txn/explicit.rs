@@ -85,7 +85,8 @@ impl Gateway {
         txn.allow_relocks();
         let mut env = self.cluster.txn_env(context);
         env.partition = home.saturating_sub(1);
-        OpenTxn::new(txn, env, self.config.history_window_s)
+        let protocol = self.event_loop.loops().node.versions.get().active;
+        OpenTxn::new(txn, env, self.config.history_window_s, protocol)
     }
 
     /// One statement of an explicit transaction. On an error it has no effect.
@@ -133,7 +134,7 @@ impl Gateway {
             }
             false => Arc::clone(&self.views.plain),
         };
-        open.env.seed = rand::random();
+        open.env.random.seed = rand::random();
         open.env.clock = kernel_host::timer::statement_clock().for_retries();
         open.env.clock.statement_us = Some(kernel_host::clock::wall_us().max(open.env.wall_us));
         open.env.context = Some(info.context());

@@ -24,10 +24,11 @@ use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
 use kernel_base::transaction::{RowLock, TxnEnv};
+use kernel_replication::txn::busy::LargeCommits;
 use kernel_replication::txn::two_phase::Ended;
 use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded, Task};
 use kernel_sql::Value;
-use kernel_sql::catalog::{Catalog, Dependencies, Key};
+use kernel_sql::catalog::{Catalog, Dependencies, Key, Start};
 use kernel_sql::exec::advisory::SessionCall;
 use kernel_sql::exec::branch::branch_of;
 use kernel_sql::exec::encoded::EncodedRows;
@@ -101,13 +102,14 @@ impl Request {
 }
 
 impl OpenTxn {
-    pub fn new(txn: Explicit, env: TxnEnv, history_s: u64) -> Self {
+    pub fn new(txn: Explicit, env: TxnEnv, history_s: u64, protocol: u32) -> Self {
         Self {
             txn,
             env,
             state: TxnState::begin(),
             access: SchemaAccess {
                 history_s,
+                protocol,
                 ..SchemaAccess::default()
             },
             snapshot_version: None,
@@ -488,11 +490,23 @@ impl Gateway {
         })
     }
 
+    /// A time after all commits so far, even on a node whose clock is ahead. None if no right needs
+    /// one, or if an upgrade keeps it from being stored.
+    async fn start_of_rights(&self, schema: &Uncommitted, bounds: &Bounds) -> Result<Option<i64>> {
+        if !schema.begins_rights() || !self.schema.dates_rights() {
+            return Ok(None);
+        }
+        let groups: Vec<u32> = self.placement.partition_groups().collect();
+        let fresh = self.txns.fresh(&groups, LargeCommits::Pass, bounds.end());
+        let newest = fresh.await?.ts.cast_signed();
+        Ok(Some(newest.max(kernel_host::clock::wall_us())))
+    }
+
     /// The rest of `commit_open` for a transaction that has changed the schema.
     async fn commit_schema(
         &self,
         mut open: OpenTxn,
-        schema: Uncommitted,
+        mut schema: Uncommitted,
         record: Option<Recorded>,
         bounds: &Bounds,
     ) -> Result<Ended> {
@@ -504,11 +518,17 @@ impl Gateway {
         if let Some(own) = &self.schema.of_branch {
             branch_ddl::hold(own.branch, &open.txn, &patient).await?;
         }
+        let rights_at_us = self.start_of_rights(&schema, bounds).await?;
         let version_row = open.txn.lock_version(&patient).await?;
         // A repartitioning may have committed since the last statement, unknown to this gateway.
         let version = version_of(version_row.as_deref());
         self.schema.catch_up(version, bounds.end().into()).await?;
         open.follow_layout(self.placement.partitions())?;
+        schema.start_rights(rights_at_us.map(|at_us| Start {
+            version: version + 1,
+            at_us,
+            transaction: open.state.transaction_id(),
+        }));
         let due_us = self.schema.garbage_due_us();
         let (committed, version_row) = (self.schema.catalog(), version_row.as_deref());
         let mut rows = match &self.schema.of_branch {

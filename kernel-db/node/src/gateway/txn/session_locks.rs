@@ -2,18 +2,25 @@
 //!
 //! Each is held by a transaction of its own that never writes. So it is released like any lock when
 //! the connection or its node dies. A leader keeps locks in memory, and a new leader has none. The
-//! gateway therefore checks each lock regularly, and closes a connection that has lost one.
+//! gateway therefore renews each lock regularly, and reclaims it from a new leader. It closes the
+//! connection if that fails for [`LEASE`], before any leader gives the lock to another session.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+use futures::future::try_join_all;
+
 use super::super::{Connection, Gateway};
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_base::locks::WaitPolicy;
 use kernel_base::transaction::RowLock;
 use kernel_host::tasks::spawn_local;
+use kernel_pg_server::Activity;
+use kernel_replication::txn::messages::SessionLock;
 use kernel_replication::txn_manager::{Bounds, Explicit, is_routing};
 use kernel_sql::exec::advisory::{
     AdvisoryKey, Answers, LOCKS_MAX, SessionCall, mode, too_many_locks,
@@ -24,25 +31,94 @@ const CALLS_MAX: usize = 2 * LOCKS_MAX;
 /// Answers that a run may leave unused, because the rows or the keys have changed meanwhile.
 const UNUSED_MAX: usize = 32;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A leader drops the locks of a gateway that has been silent for a little longer.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a confirmation holds, from its request on. Leaders wait for `lock_lease_ms`, 2.5 s.
+const LEASE: Duration = Duration::from_millis(2_200);
 
 #[derive(Default)]
-pub(in crate::gateway) struct SessionLocks(RefCell<BTreeMap<AdvisoryKey, Held>>);
+pub(in crate::gateway) struct SessionLocks {
+    held: RefCell<BTreeMap<AdvisoryKey, Held>>,
+    /// A task runs [`renew_locks`].
+    is_renewed: Cell<bool>,
+}
 
 struct Held {
-    holder: Rc<Explicit>,
+    lease: Rc<Lease>,
     /// How often it was taken exclusively, and how often shared.
     counts: [u32; 2],
 }
 
-impl SessionLocks {
-    pub fn clear(&self) {
-        self.0.take();
+/// A lock at the leader of its partition.
+struct Lease {
+    holder: Explicit,
+    group: u32,
+    key: Bytes,
+    /// `No` during an upgrade: the leader has not logged the lock, so nobody can reclaim it.
+    kind: SessionLock,
+    is_exclusive: Cell<bool>,
+    expires: Cell<Instant>,
+}
+
+impl Lease {
+    async fn take(&self, shared: bool, wait: WaitPolicy, bounds: &Bounds) -> Result<()> {
+        self.request(shared, wait, self.kind, bounds).await?;
+        self.is_exclusive.set(self.is_exclusive.get() || !shared);
+        self.confirm(bounds).await
+    }
+
+    async fn request(
+        &self,
+        shared: bool,
+        wait: WaitPolicy,
+        kind: SessionLock,
+        bounds: &Bounds,
+    ) -> Result<()> {
+        let mode = mode(shared);
+        let lock = RowLock { mode, wait };
+        let key = self.key.clone();
+        self.holder
+            .lock_for_session(self.group, key, lock, kind, bounds)
+            .await
+    }
+
+    async fn confirm(&self, bounds: &Bounds) -> Result<()> {
+        let asked = Instant::now();
+        self.holder.confirm_session_lock(bounds).await?;
+        self.expires.set(self.expires.get().max(asked + LEASE));
+        Ok(())
+    }
+
+    /// Confirms the lock before it expires, at a new leader if need be.
+    async fn renew(&self) -> Result<()> {
+        let bounds = Bounds {
+            cancel: Default::default(),
+            overtime: Default::default(),
+            deadline: self.expires.get(),
+            lock_wait: None,
+        };
+        let mut renewed = self.confirm(&bounds).await;
+        while renewed.is_err() && self.kind != SessionLock::No && Instant::now() < bounds.deadline {
+            let shared = !self.is_exclusive.get();
+            let reclaim = self.request(shared, WaitPolicy::NoWait, SessionLock::Reclaimed, &bounds);
+            renewed = match reclaim.await {
+                Ok(()) => self.confirm(&bounds).await,
+                Err(error) => {
+                    tokio::time::sleep(CHECK_INTERVAL / 10).await;
+                    Err(error)
+                }
+            };
+        }
+        renewed
+    }
+}
+
+impl Connection {
+    pub(in crate::gateway) fn unlock_all(&self) {
+        self.locks.held.take();
+        self.info.activity.locks_expire.set(None);
     }
 
     fn unlock(&self, key: &AdvisoryKey, shared: bool, count: u32) {
-        let mut locks = self.0.borrow_mut();
+        let mut locks = self.locks.held.borrow_mut();
         let Some(held) = locks.get_mut(key) else {
             return;
         };
@@ -50,7 +126,15 @@ impl SessionLocks {
         *own = own.saturating_sub(count);
         if held.counts == [0, 0] {
             locks.remove(key);
+            drop(locks);
+            self.update_expiry();
         }
+    }
+
+    fn update_expiry(&self) {
+        let locks = self.locks.held.borrow();
+        let first = locks.values().map(|held| held.lease.expires.get()).min();
+        self.info.activity.locks_expire.set(first);
     }
 }
 
@@ -94,7 +178,7 @@ impl SessionCalls {
     }
 
     fn release(&mut self, connection: &Connection, key: &AdvisoryKey, shared: bool) -> bool {
-        let locks = connection.locks.0.borrow();
+        let locks = connection.locks.held.borrow();
         let held = locks
             .get(key)
             .map_or(0, |held| held.counts[usize::from(shared)]);
@@ -111,10 +195,10 @@ impl Drop for SessionCalls {
             return;
         };
         for ((key, shared), count) in self.releases.iter().filter(|_| self.used.is_some()) {
-            connection.locks.unlock(key, *shared, *count);
+            connection.unlock(key, *shared, *count);
         }
         for (key, shared, count) in self.unused() {
-            connection.locks.unlock(key, shared, count);
+            connection.unlock(key, shared, count);
         }
     }
 }
@@ -154,7 +238,7 @@ impl Gateway {
             }
             SessionCall::UnlockAll => {
                 let releases = &mut calls.borrow_mut().releases;
-                for (key, held) in connection.locks.0.borrow().iter() {
+                for (key, held) in connection.locks.held.borrow().iter() {
                     releases.insert((key.clone(), false), held.counts[0]);
                     releases.insert((key.clone(), true), held.counts[1]);
                 }
@@ -176,8 +260,8 @@ impl Gateway {
         waits: bool,
         bounds: &Bounds,
     ) -> Result<bool> {
-        let locks = &connection.locks.0;
-        let existing = locks.borrow().get(key).map(|held| Rc::clone(&held.holder));
+        let locks = &connection.locks.held;
+        let existing = locks.borrow().get(key).map(|held| Rc::clone(&held.lease));
         if existing.is_none() && locks.borrow().len() >= LOCKS_MAX {
             return Err(too_many_locks());
         }
@@ -187,12 +271,15 @@ impl Gateway {
         } else {
             WaitPolicy::NoWait
         };
-        let holder = loop {
-            let holder = existing
+        let lease = loop {
+            let lease = existing
                 .clone()
-                .unwrap_or_else(|| Rc::new(self.txns.begin(connection.info.pid)));
-            match self.request_lock(&holder, key, shared, wait, bounds).await {
-                Ok(()) => break holder,
+                .unwrap_or_else(|| self.new_lease(connection, key));
+            if !is_new && (shared || lease.is_exclusive.get()) {
+                break lease;
+            }
+            match lease.take(shared, wait, bounds).await {
+                Ok(()) => break lease,
                 Err(error) if !waits && error.sqlstate() == sqlstate::LOCK_NOT_AVAILABLE => {
                     return Ok(false);
                 }
@@ -208,60 +295,58 @@ impl Gateway {
                 Err(error) => return Err(error),
             }
         };
-        if is_new {
-            let watch = watch_lock(Rc::downgrade(connection), Rc::downgrade(&holder));
-            spawn_local(watch);
-        }
         let counts = [0, 0];
-        let mut locks = locks.borrow_mut();
         locks
+            .borrow_mut()
             .entry(key.clone())
-            .or_insert(Held { holder, counts })
+            .or_insert(Held { lease, counts })
             .counts[usize::from(shared)] += 1;
+        connection.update_expiry();
+        if !connection.locks.is_renewed.replace(true) {
+            spawn_local(renew_locks(Rc::downgrade(connection)));
+        }
         Ok(true)
     }
 
-    async fn request_lock(
-        &self,
-        holder: &Explicit,
-        key: &AdvisoryKey,
-        shared: bool,
-        wait: WaitPolicy,
-        bounds: &Bounds,
-    ) -> Result<()> {
-        let (group, keys) = (
-            self.placement.group_of(key.slot),
-            vec![key.key.clone().into()],
-        );
-        let lock = RowLock {
-            mode: mode(shared),
-            wait,
+    fn new_lease(&self, connection: &Connection, key: &AdvisoryKey) -> Rc<Lease> {
+        let active = self.event_loop.loops().node.versions.get().active;
+        let kind = if Format::SessionLocks.is_writable(active) {
+            SessionLock::New
+        } else {
+            SessionLock::No
         };
-        holder.lock(group, keys, Vec::new(), lock, bounds).await?;
-        holder.confirm_locks(bounds).await
+        Rc::new(Lease {
+            holder: self.txns.begin(connection.info.pid),
+            group: self.placement.group_of(key.slot),
+            key: key.key.clone().into(),
+            kind,
+            is_exclusive: Cell::new(false),
+            expires: Cell::new(Instant::now()),
+        })
     }
 }
 
-/// Ends when the lock is released or lost.
-async fn watch_lock(connection: Weak<Connection>, holder: Weak<Explicit>) {
+/// Ends when the connection has no lock, or has lost one.
+async fn renew_locks(connection: Weak<Connection>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let Some(holder) = holder.upgrade() else {
+        let Some(connection) = connection.upgrade() else {
             return;
         };
-        let bounds = Bounds {
-            cancel: Default::default(),
-            overtime: Default::default(),
-            deadline: Instant::now() + CHECK_TIMEOUT,
-            lock_wait: None,
+        let lease_of = |held: &Held| Rc::clone(&held.lease);
+        let leases = Vec::from_iter(connection.locks.held.borrow().values().map(lease_of));
+        if leases.is_empty() {
+            return connection.locks.is_renewed.set(false);
+        }
+        let renew = async |lease: Rc<Lease>| {
+            let renewed = lease.renew().await;
+            connection.update_expiry();
+            let is_unlocked = Rc::strong_count(&lease) == 1;
+            if is_unlocked { Ok(()) } else { renewed }
         };
-        let checked = holder.confirm_locks(&bounds).await;
-        if let (Err(error), Some(connection)) = (checked, connection.upgrade())
-            && Rc::strong_count(&holder) > 1
-        {
-            let message = "terminating connection: it has lost an advisory lock";
-            let reason =
-                Error::new(sqlstate::ADMIN_SHUTDOWN, message).detail(error.message().to_owned());
+        if let Err(error) = try_join_all(leases.into_iter().map(renew)).await {
+            connection.cancel_all();
+            let reason = Activity::lost_lock().detail(error.message().to_owned());
             return connection.info.activity.terminate_with(reason);
         }
     }

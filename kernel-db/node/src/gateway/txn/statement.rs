@@ -149,7 +149,7 @@ impl Body for Statement {
             context: self.env.context.as_ref()?.to_bytes(),
             wall_us: self.env.wall_us,
             statement_us: self.env.clock.statement_us,
-            seed: self.env.seed,
+            seed: self.env.random.seed,
             partition: self.env.partition,
             counters: self.progress.state.counters()?,
         };
@@ -255,7 +255,7 @@ impl Gateway {
         }
         let sent = encoded.statement;
         let mut env = self.cluster.txn_env(Some(context));
-        (env.wall_us, env.seed) = (encoded.wall_us, encoded.seed);
+        (env.wall_us, env.random.seed) = (encoded.wall_us, encoded.seed);
         (env.partition, env.clock.statement_us) = (encoded.partition, encoded.statement_us);
         Some(Statement {
             plan: self.plan(scope, &sent.text, &sent.param_oids).ok()?,

@@ -8,7 +8,7 @@ use super::{BRANCH_READS, BRANCH_SIZE_PARTS, Rows, sizes};
 use crate::cluster::MAINTENANCE_TIMEOUT;
 use crate::system_tables::{ClusterStatus, int8};
 use kernel_base::branch::reads::{TableReads, Unstored};
-use kernel_base::branch::registry::{Kind, Record};
+use kernel_base::branch::registry::{Kind, NEVER, Record};
 use kernel_base::branch::{Branch, Lane, table_of};
 use kernel_base::error::Result;
 use kernel_base::transaction::Scan;
@@ -86,7 +86,11 @@ impl ClusterStatus {
                     .into(),
                 int8(record.branch.stamp),
                 Value::Timestamptz(record.created_us),
-                Value::Timestamptz(record.expires_us),
+                if record.expires_us == NEVER {
+                    Value::Null
+                } else {
+                    Value::Timestamptz(record.expires_us)
+                },
                 int8(bytes),
             ]
         };

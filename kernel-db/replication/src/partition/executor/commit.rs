@@ -418,6 +418,7 @@ impl<S: StateStore> Executor<S> {
         self.overlay.journal.tick();
         self.end_parks(now, out);
         self.end_leases(now)?;
+        self.review_session_locks(now)?;
         let committed_ts = match config.injected.is(InjectedBug::ToldBeforeCommit) {
             true => u64::MAX,
             false => self.committed_ts,

@@ -4,6 +4,7 @@
 //! earlier. It goes ahead of a waiter that its own locks block. The leader never refuses a request
 //! to avoid a deadlock: the gateways detect cycles (`txn_manager/deadlock/`).
 
+use super::session_locks::FORMER_HOLDERS;
 use super::{Executor, refusal};
 use crate::partition::batch::Rests;
 use crate::partition::locks::Conflict;
@@ -196,7 +197,7 @@ impl<S: StateStore> Executor<S> {
             true => self.locks.summary(),
             false => Vec::new(),
         };
-        held.retain(|lock| !self.leases.is_lease(lock.txn));
+        held.retain(|lock| !self.leases.is_lease(lock.txn) && lock.txn != FORMER_HOLDERS);
         LockTable {
             term: self.term,
             waiters: self.queues.iter().filter_map(waiter).collect(),

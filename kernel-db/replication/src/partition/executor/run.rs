@@ -352,7 +352,7 @@ pub(super) fn environment(
 ) -> TxnEnv {
     TxnEnv {
         wall_us: now.wall_us,
-        seed,
+        random: seed.into(),
         partition: config.partition,
         partitions: config.partitions,
         budget: Budget::new(config.run_limit_steps).with_results(config.result_bytes_max),

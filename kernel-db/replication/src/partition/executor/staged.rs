@@ -69,6 +69,14 @@ struct Found {
 }
 
 impl Found {
+    fn of(writes: &[Write]) -> Self {
+        let writes = writes.iter().map(own).map(|write| (write.key, write.value));
+        Self {
+            writes: writes.collect(),
+            ..Self::default()
+        }
+    }
+
     fn is_full(&self) -> bool {
         self.looked_at >= STEP_ROWS || self.bytes >= STEP_BYTES
     }
@@ -164,6 +172,7 @@ impl<S: StateStore> Executor<S> {
             return Err(Error::internal("a staged part without a locked range"));
         };
         let found = match stage.inserted {
+            _ if !stage.amendments.is_empty() => Found::of(&stage.amendments),
             false => self.overwritten_since(stage, prepared_ts, &range)?,
             true => self.new_since(stage, prepared_ts, &range)?,
         };
@@ -210,8 +219,18 @@ impl<S: StateStore> Executor<S> {
         Ok(step.unwrap_or(Step::Settled(Answer::Done(Nothing {}))))
     }
 
+    fn is_staged(&mut self, txn: TxnId, key: &[u8]) -> Result<bool> {
+        let staged = self.overlay.begin().get(&staged_key(txn, key), None)?;
+        Ok(staged.is_some())
+    }
+
     /// What was current then and is not any more, with its value.
-    fn overwritten_since(&self, stage: &Stage, prepared_ts: u64, range: &Span) -> Result<Found> {
+    fn overwritten_since(
+        &mut self,
+        stage: &Stage,
+        prepared_ts: u64,
+        range: &Span,
+    ) -> Result<Found> {
         let mut found = Found::default();
         let mut cursor = stage.after.clone();
         loop {
@@ -226,7 +245,11 @@ impl<S: StateStore> Executor<S> {
                 cursor = version.cursor(stage.to_ts);
                 found.look_at(&version.key, &version.row);
                 let is_chosen = stage.tables.is_empty() || is_among(&stage.tables, &version.key);
-                if wanted && is_chosen && range.contains(&version.key) {
+                if wanted
+                    && is_chosen
+                    && range.contains(&version.key)
+                    && !(stage.is_amended && self.is_staged(stage.txn, &version.key)?)
+                {
                     let value = (!version.is_hidden).then_some(version.row.value);
                     found.writes.push((version.key, value));
                 }
@@ -257,9 +280,8 @@ impl<S: StateStore> Executor<S> {
             for (key, row) in rows {
                 from = [&key[..], &[0]].concat().into();
                 let is_new = row.ts > stage.to_ts && row.ts <= prepared_ts;
-                let staged = staged_key(stage.txn, &key);
                 found.look_at(&key, &row);
-                if is_new && self.overlay.begin().get(&staged, None)?.is_none() {
+                if is_new && !self.is_staged(stage.txn, &key)? {
                     found.writes.push((key, None));
                 }
                 if found.is_full() {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::Executor;
 use super::queueing::{Asker, Patience, wait_aside};
+use super::session_locks::PASSED_BY_RECLAIM;
 use crate::partition::batch::{Held, Rests};
 use crate::partition::change_log;
 use crate::partition::changes::{Changed, Open};
@@ -15,8 +16,8 @@ use crate::partition::records::copy_cursor_key;
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
 use crate::partition::{Scan, Store};
 use crate::txn::messages::{
-    Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, Span, TxnId,
-    Undone, WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
+    Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, SessionLock,
+    Span, TxnId, Undone, WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
 };
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
@@ -283,6 +284,14 @@ impl<S: StateStore> Executor<S> {
         }
         asker.overtakes = lock.overtakes;
         asker.kept = self.passed(lock.kept.as_deref());
+        if lock.session() == SessionLock::Reclaimed {
+            asker.kept.extend(PASSED_BY_RECLAIM);
+        }
+        if lock.session() != SessionLock::No
+            && let Some(step) = self.record_session_lock(now)?
+        {
+            return Ok(step);
+        }
         let mut spans = Vec::with_capacity(lock.keys.len());
         let mut skipped = vec![false; lock.keys.len()];
         for (key, skipped) in lock.keys.iter().zip(&mut skipped) {

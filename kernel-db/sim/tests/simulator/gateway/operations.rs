@@ -91,7 +91,7 @@ impl Body for Statement {
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Bytes> {
         let mut env = TxnEnv {
             wall_us: 0,
-            seed: 0,
+            random: 0.into(),
             partition: 0,
             partitions: 0,
             budget,

@@ -1,4 +1,4 @@
-//! Records changes of access, and the end of a table's capture, in the audit table.
+//! Records changes of access, the end of a table's capture, and the marks of dropped tables, in the audit table.
 //!
 //! The records commit with the change. This compares the catalogues before and after each DDL
 //! statement, so no statement is missed.
@@ -6,7 +6,7 @@
 use crate::Change;
 use kernel_base::error::Result;
 use kernel_sql_engine::audit::{self, AuditEvent, AuditRecord};
-use kernel_sql_engine::catalog::{Catalog, Object, oid};
+use kernel_sql_engine::catalog::{Catalog, Meta, Object, oid};
 use kernel_sql_engine::functions::Caller;
 use kernel_sql_types::quote::qualified;
 
@@ -60,10 +60,38 @@ fn ended_captures(change: &Change<'_>, before: &Catalog) -> Vec<(AuditEvent, Str
     change.catalog.changed().filter_map(ended).collect()
 }
 
+/// The personal columns of the tables that the statement has dropped. Each has its own record,
+/// because the audit table cuts a long detail.
+fn dropped_marks(change: &Change<'_>, before: &Catalog) -> Vec<(AuditEvent, String)> {
+    let mut events = Vec::new();
+    for id in change.catalog.changed() {
+        if change.catalog.object(id).is_none()
+            && let Some(table) = before.table_by_oid(id)
+            && let (Some(marks), Some(subject)) = (&table.personal, table.subject_column())
+            && let Some(database) = before.database_of(&table.meta)
+        {
+            for number in &marks.columns {
+                let name = table.position_of(*number).map(|at| &table.columns[at].name);
+                let detail = serde_json::json!({
+                    "database_oid": oid::object(&Meta::new(database, 0)),
+                    "oid": oid::table(table),
+                    "table": qualified(&table.schema, &table.name),
+                    "subject": (marks.subject, &subject.name),
+                    "subject_type": subject.data_type.oid(),
+                    "column": (number, name.map_or("", String::as_str)),
+                });
+                events.push((AuditEvent::MarkDropped, detail.to_string()));
+            }
+        }
+    }
+    events
+}
+
 /// `text` is the statement's.
 pub(crate) fn audit_access(change: &mut Change<'_>, before: &Catalog, text: &str) -> Result<()> {
     let is_change = |oid| changes_access(before.object(oid), change.catalog.object(oid));
     let mut events = ended_captures(change, before);
+    events.extend(dropped_marks(change, before));
     if change.catalog.changed().any(is_change) {
         let statement = audit::without_password(text).into_owned();
         events.push((AuditEvent::AccessChanged, statement));
@@ -73,12 +101,12 @@ pub(crate) fn audit_access(change: &mut Change<'_>, before: &Catalog, text: &str
         return Ok(());
     }
     let (id, role) = change.with_executor(|ctx| {
-        let mut functions = ctx.functions();
+        let functions = ctx.functions();
         let role = Caller::of(&functions)
             .user()
             .unwrap_or_default()
             .to_string();
-        Ok((functions.next_random(), role))
+        Ok((functions.random.step(), role))
     })?;
     let context = change.env.context.as_deref();
     let row = |((event, detail), offset): (&(AuditEvent, String), u64)| {

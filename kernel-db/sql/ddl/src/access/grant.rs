@@ -207,10 +207,11 @@ pub(super) fn revoke_dependent(
 /// The role in whose name the current role grants, and which of the privileges that role may grant.
 fn grantor(catalog: &Catalog, object: Secured<'_>, wanted: Privileges) -> (u32, Privileges) {
     let current = catalog.current_role();
-    if catalog.has_privileges_of(current, object.owner()) {
+    if catalog.owns(current, object) {
         return (object.owner(), wanted);
     }
-    let (acl, mut best) = (object.acl(), (current, Privileges::NONE));
+    let acl = catalog.grants(object);
+    let mut best = (current, Privileges::NONE);
     for role in catalog.memberships(current, true) {
         let own = acl.entries().iter().filter(|grant| grant.grantee == role);
         let options = own.fold(Privileges::NONE, |all, grant| all | grant.options) & wanted;

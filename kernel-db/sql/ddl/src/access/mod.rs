@@ -1,8 +1,8 @@
 //! Statements about access: roles, memberships, privileges, owners and policies.
 //!
 //! The rules are those of PostgreSQL 15. There is one addition for clusters without authentication,
-//! whose users need no role: if such a user names a role that does not exist, the statement skips
-//! that role with a warning. A dump from another server therefore loads.
+//! until a user creates the first role there: a statement that names a role that does not exist
+//! skips that role with a warning. A dump from another server therefore loads.
 
 mod audit;
 mod defaults;
@@ -13,11 +13,13 @@ mod policy;
 mod quota;
 mod role;
 mod scram;
+mod since;
 
 pub(crate) use audit::audit_access;
 pub(crate) use owner::change_owner;
-pub(crate) use policy::follow_policies;
+pub(crate) use policy::{follow_columns_in, follow_policies};
 pub(crate) use role::{has_attribute, role_uses};
+pub(crate) use since::date_rights;
 
 use super::Change;
 use kernel_base::error::Result;
@@ -42,12 +44,15 @@ fn session_actor(change: &Change<'_>) -> kernel_sql_engine::catalog::Actor {
         .unwrap_or_default()
 }
 
-/// As `role_oid`. None if a user without a role names one that does not exist.
+/// As `role_oid`. None if the role does not exist, and the cluster accepts its name anyway.
 pub(crate) fn known_role(change: &mut Change<'_>, spec: &RoleSpec) -> Result<Option<u32>> {
     match (role_oid(change, spec), spec) {
-        (Err(_), RoleSpec::Named(name)) if change.catalog.scope().actor.is_anonymous() => {
+        (Err(error), RoleSpec::Named(name)) if change.catalog.scope().actor.is_anonymous() => {
             if name == change.env.user() {
                 return Ok(Some(BOOTSTRAP_ROLE));
+            }
+            if change.catalog.refuses_unknown_role(name) {
+                return Err(error);
             }
             change.warn(
                 sqlstate::UNDEFINED_OBJECT,

@@ -153,7 +153,7 @@ pub(crate) fn follow_policies(
     Ok(())
 }
 
-fn follow_columns_in(
+pub(crate) fn follow_columns_in(
     catalog: &Catalog,
     before: &Catalog,
     old: &Object,

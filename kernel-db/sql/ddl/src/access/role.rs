@@ -7,7 +7,10 @@ use crate::namespace::{alter_object, describe};
 use crate::{Change, DdlStatement};
 use kernel_base::context::LOGIN_JOB;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{BOOTSTRAP_ROLE, Catalog, Meta, Object, Role, denied};
+use kernel_base::format::Format;
+use kernel_sql_engine::catalog::{
+    BOOTSTRAP_ROLE, Catalog, DEFAULT_DATABASE, Database, Meta, Object, Role, denied,
+};
 use kernel_sql_syntax::ddl::access::{Attribute, RoleOption, RoleSpec, RoleStatement};
 use kernel_sql_syntax::ddl::namespace::Action;
 use kernel_sql_types::{DataType, Value, text};
@@ -232,6 +235,20 @@ fn configure_role(change: &mut Change<'_>, spec: &RoleSpec, action: &Action) -> 
     alter_object(change, &role.into(), action)
 }
 
+/// The name of the last role must not become a superuser's when that role is dropped.
+fn remember_roles(change: &mut Change<'_>) {
+    let default = change.catalog.object(DEFAULT_DATABASE);
+    if let Some(database) = default.and_then(Object::as_database)
+        && !database.had_roles
+        && change.may_write(Format::DroppedRoles)
+    {
+        change.catalog.put(Database {
+            had_roles: true,
+            ..Database::clone(database)
+        });
+    }
+}
+
 fn drop_role(change: &mut Change<'_>, name: &str, if_exists: bool) -> Result<()> {
     require_role_manager(&change.catalog, &Role::default(), "drop")?;
     let role = match change.catalog.existing_role(name) {
@@ -254,6 +271,9 @@ fn drop_role(change: &mut Change<'_>, name: &str, if_exists: bool) -> Result<()>
         return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
     }
     check_role_is_unused(&change.catalog, &role)?;
+    if role.is_made_by_user() {
+        remember_roles(change);
+    }
     let members = change.catalog.roles();
     let members = members.filter(|member| member.member_of.contains_key(&oid));
     for mut member in members.map(|own| Role::clone(own)).collect::<Vec<_>>() {

@@ -202,6 +202,9 @@ pub(crate) fn stamped(mut object: Object, version: u64, garbage: &mut Vec<Garbag
     object.meta_mut().version = version;
     if let Object::Table(table) = &mut object {
         let table: &mut Table = Arc::make_mut(table);
+        if let Some(capture) = &mut table.capture {
+            capture.since.stamp(kernel_base::clock::node_us());
+        }
         let truncated = table.emptied.iter().filter(|e| e.until == PENDING);
         garbage.extend(truncated.map(Garbage::later));
         let indexes = table.indexes.iter_mut().flat_map(|i| i.since.as_mut());

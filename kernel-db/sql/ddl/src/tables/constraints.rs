@@ -10,6 +10,7 @@ use super::index::{add_index, check_key_count, check_ordered, declared_index, in
 use super::naming::{
     Constraint, check_constraint_name, check_relation_name, constraint_name, relation_name,
 };
+use super::personal::mark_from_check;
 use super::storage::{rewrite, same_columns, set_options, validate_rows};
 use super::texts::{References, require_boolean, stored_text};
 use super::{Target, find_relation};
@@ -20,7 +21,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind;
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::catalog::{
-    Catalog, CheckDef, Deferral, Index, IndexColumn, IndexMethod, IndexState, Table,
+    Catalog, CheckDef, Deferral, Index, IndexColumn, IndexMethod, IndexState, Personal, Table,
 };
 use kernel_sql_syntax::ddl::tables::{
     ConstraintKind, ConstraintSpec, CreateIndex, KeySpec, Name, Removal,
@@ -90,6 +91,9 @@ fn add_check(
     let expr = stored_text(change, expr, Place::Row(&table))?;
     let bound = bind::bind_definition(&catalog, &table, &expr, None, "check constraint")?;
     require_boolean(&bound, "CHECK")?;
+    if name == Some(Personal::CHECK) {
+        return change.revise(target.oid, |table| mark_from_check(table, &expr))?;
+    }
     let columns = match References::of_text(&catalog, &table, &expr).columns[..] {
         [only] => vec![table.columns[only].name.clone()],
         _ => Vec::new(),

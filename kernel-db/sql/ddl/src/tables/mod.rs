@@ -31,6 +31,7 @@ mod trigger;
 mod truncate;
 mod view_trigger;
 
+pub(crate) use capture::{note_schema_changes, time_captures};
 pub(crate) use columns::{COLUMNS_MAX, check_storable};
 pub(crate) use constraints::drop_index_of;
 pub(crate) use create_as::select_into;

@@ -1,6 +1,7 @@
 //! The storage parameters `dbos.subject` and `dbos.personal`, and what they require of a table.
 //!
-//! Like the parameters of capture, they are not among a table's `reloptions`.
+//! Like the parameters of capture, they are not among a table's `reloptions`. A dump has them as
+//! a CHECK constraint instead.
 
 use super::storage::{column_positions, option_name, option_value};
 use crate::Change;
@@ -42,6 +43,24 @@ pub(super) fn set_personal(table: &mut Table, options: &[String]) -> Result<()> 
     Ok(())
 }
 
+/// Reads the condition of [`Table::marks_as_check`].
+pub(super) fn mark_from_check(table: &mut Table, condition: &str) -> Result<()> {
+    let positions = table.columns_in(condition);
+    let numbers: Vec<u16> = positions.iter().map(|at| table.number_of(*at)).collect();
+    match numbers.split_first() {
+        Some((&subject, columns)) if !columns.is_empty() && condition.contains("num_nulls(") => {
+            let columns = columns.to_vec();
+            table.personal = Some(Personal { subject, columns });
+            Ok(())
+        }
+        _ => {
+            let message = format!("the constraint name \"{}\" is reserved", Personal::CHECK);
+            Err(Error::new(sqlstate::RESERVED_NAME, message)
+                .hint("it holds the marks of personal data in a dump; choose another name"))
+        }
+    }
+}
+
 pub(super) fn reset_personal(table: &mut Table, options: &[String]) {
     if options.iter().any(|option| is_personal_option(option)) {
         table.personal = None;
@@ -68,14 +87,16 @@ pub(crate) fn note_former_columns(change: &mut Change<'_>, before: &Catalog) {
 }
 
 /// Refuses any statement that leaves a table whose personal values could not be erased.
-pub(crate) fn check_personal_tables(catalog: &Catalog) -> Result<()> {
+///
+/// A restore must accept what was stored, even a key that is generated from a personal column.
+pub(crate) fn check_personal_tables(catalog: &Catalog, is_restore: bool) -> Result<()> {
     let changed = catalog.changed();
     let tables = changed.filter_map(|oid| catalog.table_by_oid(oid));
     let mut marked = tables.filter(|table| table.personal.is_some());
-    marked.try_for_each(|table| check(catalog, table))
+    marked.try_for_each(|table| check(catalog, table, is_restore))
 }
 
-fn check(catalog: &Catalog, table: &Table) -> Result<()> {
+fn check(catalog: &Catalog, table: &Table, is_restore: bool) -> Result<()> {
     let refuse = |what: String, hint: &str| {
         let message = format!("{what} (table \"{}\")", table.name);
         Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message).hint(hint.to_string()))
@@ -96,13 +117,23 @@ fn check(catalog: &Catalog, table: &Table) -> Result<()> {
         let what = "events cannot omit the subject column";
         return refuse(what.into(), "remove it from dbos.provenance_omit");
     }
+    for (position, column) in table.visible_columns().iter().enumerate() {
+        if table.is_key_or_subject(position) && table.derives_from_personal(position) && !is_restore
+        {
+            let name = &column.name;
+            let what = format!("the key \"{name}\" cannot be generated from a personal column");
+            return refuse(what, by_id);
+        }
+    }
     for (position, column) in table.personal_columns() {
         let cannot = |what| format!("the personal column \"{}\" cannot be {what}", column.name);
         if column.name == subject.name {
             return refuse(cannot("the subject column"), by_id);
         } else if table.primary_key.contains(&position) {
             return refuse(cannot("in the primary key"), by_id);
-        } else if column.not_null || catalog.refuses_null(column.declared_type()) {
+        } else if (column.not_null || catalog.refuses_null(column.declared_type()))
+            && !table.derives_from_personal(position)
+        {
             let hint =
                 "erasure sets it to NULL: use ALTER TABLE ... ALTER COLUMN ... DROP NOT NULL";
             return refuse(cannot("NOT NULL"), hint);

@@ -52,7 +52,7 @@ pub fn stamp(expr: &Expr, params: &[Value], wall_us: i64) -> Result<Moment> {
     let mut store = crate::exec::NoStore;
     let mut env = TxnEnv {
         wall_us,
-        seed: 0,
+        random: 0.into(),
         partition: 0,
         partitions: 1,
         budget: Budget::new(1_000),

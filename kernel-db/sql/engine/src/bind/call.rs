@@ -234,6 +234,10 @@ impl Binder<'_> {
             Expr::Const(value) => value.as_str(),
             _ => None,
         });
+        if literal == Some(crate::settings::HELD_BEFORE) {
+            // The lookup makes the plan depend on the stored value.
+            self.catalog.held_before();
+        }
         if crate::functions::uses_session(&call.name, literal) {
             Flag::SESSION.note();
             // The later statements of a procedure must be planned under the new path or role.

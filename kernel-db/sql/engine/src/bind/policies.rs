@@ -10,7 +10,7 @@ use sqlparser::ast::{self, SetExpr, TableFactor};
 
 use super::Binder;
 use crate::Value;
-use crate::catalog::{Policy, PolicyCommand, Privileges, Table, denied};
+use crate::catalog::{Policy, PolicyCommand, Privileges, Restriction, RowSecurity, Table, denied};
 use crate::plan::{
     Conflict, ConflictAction, Expr, PolicyCheck, RowPolicies, RowRules, Source, Step,
 };
@@ -82,6 +82,12 @@ fn admits_all(condition: &Expr) -> bool {
     }
 }
 
+fn unknown_policies(table: &Table) -> Error {
+    let hint = "its policies of that time can no longer be applied: \
+        read a later time, or rebase the branch";
+    table.secured().denied().hint(hint)
+}
+
 impl Binder<'_> {
     /// True if policies restrict `role`. Then `row_security = off` refuses the statement.
     pub(super) fn is_restricted(&self, role: u32, table: &Table) -> Result<bool> {
@@ -119,8 +125,17 @@ impl Binder<'_> {
         commands: &[PolicyCommand],
     ) -> Result<Vec<PolicyCheck>> {
         let mut checks = Vec::new();
-        for command in commands {
-            checks.extend(self.checks(role, table, *command, |policy| policy.using.as_ref())?);
+        let using: fn(&Policy) -> Option<&String> = |policy| policy.using.as_ref();
+        for restriction in self.catalog.restrictions(role, table) {
+            for &command in commands {
+                checks.extend(match restriction {
+                    Restriction::Today(today) => self.checks(role, table, today, command, using)?,
+                    // What an earlier policy names may have been dropped or renamed since.
+                    Restriction::Then(then) => then
+                        .and_then(|then| self.checks(role, table, then, command, using).ok())
+                        .ok_or_else(|| unknown_policies(table))?,
+                });
+            }
         }
         Ok(checks)
     }
@@ -133,11 +148,17 @@ impl Binder<'_> {
         command: PolicyCommand,
         reads: bool,
     ) -> Result<Vec<PolicyCheck>> {
-        let mut checks = self.checks(role, table, command, |policy| {
+        // The policies of a branch's base protect only the rows of that time.
+        let restrictions = self.catalog.restrictions(role, table);
+        let Some(&Restriction::Today(today)) = restrictions.first() else {
+            return Ok(Vec::new());
+        };
+        let mut checks = self.checks(role, table, today, command, |policy| {
             policy.check.as_ref().or(policy.using.as_ref())
         })?;
         if reads {
-            checks.extend(self.existing_row_checks(role, table, &[PolicyCommand::Select])?);
+            let select = PolicyCommand::Select;
+            checks.extend(self.checks(role, table, today, select, |own| own.using.as_ref())?);
         }
         Ok(checks)
     }
@@ -147,11 +168,12 @@ impl Binder<'_> {
         &mut self,
         role: u32,
         table: &Table,
+        security: &RowSecurity,
         command: PolicyCommand,
         text_of: fn(&Policy) -> Option<&String>,
     ) -> Result<Vec<PolicyCheck>> {
         let (mut permissive, mut checks) = (Vec::new(), Vec::new());
-        for policy in self.catalog.policies(role, table, command) {
+        for policy in self.catalog.policies(role, security, command) {
             let Some(text) = text_of(policy) else {
                 continue;
             };

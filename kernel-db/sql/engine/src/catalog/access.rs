@@ -10,12 +10,15 @@
 use std::sync::Arc;
 
 use super::Actor;
+use super::held::LATER_RIGHT;
 use super::role::{BOOTSTRAP_ROLE, MONITOR_ROLE, PUBLIC_ROLE, READ_ALL_ROLE, WRITE_ALL_ROLE};
+use super::since::Right;
 use super::{
-    AclKind, Catalog, Database, Meta, NameScope, Object, Privileges, Role, Secured, Table,
-    is_built_in_schema,
+    AclKind, Catalog, DEFAULT_DATABASE, Database, Meta, NameScope, Object, Privileges, Role,
+    Secured, Table, is_built_in_schema,
 };
 use kernel_base::error::{Error, Result};
+use kernel_base::owner;
 
 /// The role of an actor that is not valid. It has only the privileges of PUBLIC.
 const NOBODY: u32 = u32::MAX;
@@ -28,6 +31,11 @@ pub fn denied(message: impl Into<String>) -> Error {
 impl Secured<'_> {
     pub fn denied(self) -> Error {
         denied(format!("permission denied for {} {}", self.noun, self.name))
+    }
+
+    /// For a role that has the right today, but did not have it at the time that it reads.
+    pub fn denied_then(self) -> Error {
+        self.denied().hint(LATER_RIGHT)
     }
 }
 
@@ -129,18 +137,32 @@ impl Catalog {
 
     /// The privileges that `role` holds on an object, and those that it may grant.
     pub fn privileges(&self, role: u32, object: Secured<'_>) -> (Privileges, Privileges) {
+        self.privileges_at(role, object, self.rights_version)
+    }
+
+    /// As `privileges`, without those that began after `version`.
+    pub(super) fn privileges_at(
+        &self,
+        role: u32,
+        object: Secured<'_>,
+        version: Option<u64>,
+    ) -> (Privileges, Privileges) {
         let all = object.kind.all();
         if self.is_superuser_role(role) {
             return (all, all);
         }
-        let roles = self.memberships(role, true);
+        let mut roles = self.memberships_at(role, true, version);
+        roles.extend(
+            self.was_public(role, object, version)
+                .then_some(PUBLIC_ROLE),
+        );
         let (mut held, mut options) = (Privileges::NONE, Privileges::NONE);
-        for grant in object.acl().entries() {
-            if grant.grantee == PUBLIC_ROLE || roles.contains(&grant.grantee) {
+        for grant in self.grants_at(object, version).entries() {
+            if roles.contains(&grant.grantee) {
                 (held, options) = (held | grant.privileges, options | grant.options);
             }
         }
-        if roles.contains(&object.owner()) {
+        if roles.contains(&object.owner()) && self.had(object.meta, Right::Ownership, version) {
             options = all;
         }
         let writes = Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
@@ -160,14 +182,22 @@ impl Catalog {
     /// True if `role` holds at least one of the privileges.
     pub fn allows(&self, role: u32, object: Secured<'_>, any: Privileges) -> bool {
         self.scope.actor.exempt == Some(object.meta.oid)
-            || self.privileges(role, object).0.intersects(any)
+            || self.privileges(role, object).0.intersects(any) && !self.lends_later(object)
+    }
+
+    /// As `allows`, but later rights count too.
+    fn allows_today(&self, role: u32, object: Secured<'_>, any: Privileges) -> bool {
+        self.privileges_at(role, object, None).0.intersects(any)
     }
 
     /// 42501 unless `role` holds at least one of the privileges.
     pub fn require_of(&self, role: u32, object: Secured<'_>, any: Privileges) -> Result<()> {
-        match self.allows(role, object, any) {
-            true => Ok(()),
-            false => Err(object.denied()),
+        if self.allows(role, object, any) {
+            Ok(())
+        } else if self.allows_today(role, object, any) {
+            Err(object.denied_then())
+        } else {
+            Err(object.denied())
         }
     }
 
@@ -180,19 +210,26 @@ impl Catalog {
     /// 42501 unless the current role acts as the object's owner, and may use its schema.
     pub fn require_owner(&self, object: Secured<'_>) -> Result<()> {
         self.require_visible(object.meta)?;
-        match self.has_privileges_of(self.current_role(), object.owner()) {
-            true => Ok(()),
-            false => Err(denied(format!(
-                "must be owner of {} {}",
-                object.noun, object.name
-            ))),
+        if self.owns(self.current_role(), object) {
+            return Ok(());
         }
+        let error = denied(format!("must be owner of {} {}", object.noun, object.name));
+        if self.owned_at(self.current_role(), object, None) {
+            return Err(error.hint(LATER_RIGHT));
+        }
+        Err(error)
     }
 
     /// 42501 unless the current role may use the schema that holds an object.
     pub fn require_visible(&self, meta: &Meta) -> Result<()> {
         if self.is_superuser() {
             return Ok(());
+        }
+        if let Some(version) = self.rights_version
+            && !self.could_connect(version)
+            && let Some(database) = self.secured_database()
+        {
+            return Err(database.denied_then());
         }
         match self.object(meta.parent).and_then(Object::as_schema) {
             Some(schema) if Some(&schema.name) != self.scope.temp.as_ref() => {
@@ -216,8 +253,8 @@ impl Catalog {
     /// As [`Catalog::require_owner`]. The owner of a schema may also drop what it holds.
     pub fn require_droppable(&self, object: Secured<'_>) -> Result<()> {
         let schema = self.object(object.meta.parent).and_then(Object::as_schema);
-        match schema.map(|schema| schema.secured().owner()) {
-            Some(owner) if self.has_privileges_of(self.current_role(), owner) => Ok(()),
+        match schema {
+            Some(schema) if self.owns(self.current_role(), schema.secured()) => Ok(()),
             _ => self.require_owner(object),
         }
     }
@@ -228,7 +265,9 @@ impl Catalog {
             return true;
         }
         match self.schema(name) {
-            Some(schema) => self.allows(self.current_role(), schema.secured(), Privileges::USAGE),
+            Some(schema) => {
+                self.allows_today(self.current_role(), schema.secured(), Privileges::USAGE)
+            }
             None => is_built_in_schema(name),
         }
     }
@@ -253,8 +292,17 @@ impl Catalog {
         }
     }
 
-    /// The role under which `user` connects to `database`. None means a user without a role, which
-    /// is admitted only where nobody is `authenticated`. Errors: 28000, 42501.
+    /// On a cluster without logins, every name is valid until a user has created a role. From then
+    /// on a misspelt name would escape that role's limits, so only the owner's names stay valid.
+    pub fn refuses_unknown_role(&self, name: &str) -> bool {
+        let default = self.object(DEFAULT_DATABASE).and_then(Object::as_database);
+        !owner::is_alias(name)
+            && (default.is_some_and(|database| database.had_roles)
+                || self.roles().any(|role| role.is_made_by_user()))
+    }
+
+    /// The role under which `user` connects to `database`. None means a superuser without a
+    /// role, which is admitted only where nobody is `authenticated`. Errors: 28000, 42501.
     pub fn admit(
         &self,
         user: &str,
@@ -268,7 +316,7 @@ impl Catalog {
             ))
         };
         match self.role(user) {
-            None if authenticated => refused("does not exist"),
+            None if authenticated || self.refuses_unknown_role(user) => refused("does not exist"),
             None => Ok(None),
             Some(role) if role.meta.oid == BOOTSTRAP_ROLE && !authenticated => Ok(None),
             Some(role) if !role.login => refused("is not permitted to log in"),

@@ -10,7 +10,7 @@ use super::{CompositeDef, DomainDef, Extension};
 use super::{Database, EnumDef, FunctionDef, Meta, Object, PUBLIC, Schema, Sequence, Table, View};
 
 /// A set of privileges. The bits are stored in the catalogue, and are PostgreSQL's.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Privileges(u16);
 
 /// The keyword and the letter of each privilege, in the order of the bits.

@@ -22,6 +22,9 @@ impl Key {
     /// The whole catalogue: every change changes its stamp.
     pub const ALL: Self = Self(kernel_base::schema_version::EVERY_CHANGE);
 
+    /// The version whose rights count, in a catalogue for the past.
+    pub(super) const RIGHTS_VERSION: Self = Self(2 << 32);
+
     pub fn object(oid: u32) -> Self {
         Self(1 << 32 | u64::from(oid))
     }
@@ -79,6 +82,11 @@ impl Stamps {
     pub fn remove(&mut self, oid: u32, names: impl Iterator<Item = Key>) {
         self.keys.remove_mut(&Key::object(oid));
         self.adjust(names, weight(oid).wrapping_neg());
+    }
+
+    pub fn set(&mut self, key: Key, stamp: u64) {
+        self.keys.insert_mut(key, stamp);
+        self.all = unique_stamp();
     }
 
     fn adjust(&mut self, names: impl Iterator<Item = Key>, by: u64) {

@@ -16,6 +16,7 @@ mod dependencies;
 mod enums;
 mod extension;
 mod function;
+mod held;
 mod layout;
 mod materialized;
 mod names;
@@ -31,6 +32,7 @@ mod result;
 mod role;
 mod scope;
 mod serial;
+mod since;
 mod stored;
 pub mod system;
 mod table;
@@ -69,10 +71,11 @@ pub use role::{
     BOOTSTRAP_ROLE, DATABASE_OWNER_ROLE, DefaultAcl, MONITOR_ROLE, PUBLIC_ROLE, READ_ALL_ROLE,
     Role, WRITE_ALL_ROLE,
 };
+pub use since::{Cause, Since, Start};
 pub use table::{
-    CLOCKS_APART_US, Capture, CaptureLevel, CheckDef, ColumnDef, Emptied, ForeignKey, Index,
-    IndexColumn, IndexState, Personal, Policy, RowSecurity, Sequence, SequenceType, Table, Trigger,
-    TriggerCall,
+    CLOCKS_APART_US, Capture, CaptureLevel, CapturedSince, CheckDef, ColumnDef, Emptied,
+    ForeignKey, Index, IndexColumn, IndexState, Personal, Policy, Restriction, RowSecurity,
+    Sequence, SequenceType, Table, Trigger, TriggerCall,
 };
 pub use types::{CompositeDef, DomainDef};
 
@@ -111,6 +114,8 @@ pub struct Catalog {
     pub traces: bool,
     /// Some in the catalogue of a branch.
     pub branch: Option<Arc<crate::exec::branch::Rules>>,
+    /// Some in a catalogue for the past. See [`Catalog::set_rights_version`].
+    rights_version: Option<u64>,
     objects: RedBlackTreeMapSync<u32, Object>,
     names: Names,
     /// The oids that were put or removed since [`Catalog::take_changed`].
@@ -177,7 +182,10 @@ impl Catalog {
     }
 
     /// Adds or replaces an object as it was stored. This is not recorded as a change.
-    pub fn install(&mut self, object: Object) {
+    pub fn install(&mut self, mut object: Object) {
+        if let Object::Table(table) = &mut object {
+            Table::inherit_marks(table);
+        }
         self.uninstall(object.oid());
         self.names.add(&object);
         if let (Object::Database(database), DEFAULT_DATABASE) = (&object, object.oid()) {

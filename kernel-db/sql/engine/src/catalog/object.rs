@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Acl, BOOTSTRAP_ROLE, ColumnDef, EnumDef, FunctionDef, Role, Sequence, Table};
-use super::{CompositeDef, DomainDef, Extension};
+use super::{CompositeDef, DomainDef, Extension, Since};
 use kernel_base::error::{Error, Result};
 
 /// The fields that every object has.
@@ -29,6 +29,9 @@ pub struct Meta {
     /// None until a privilege is granted or revoked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acl: Option<Acl>,
+    /// When the rights on the object began, or those of a role.
+    #[serde(skip_serializing_if = "Since::is_empty")]
+    pub since: Since,
 }
 
 impl Meta {
@@ -42,6 +45,7 @@ impl Meta {
             depends: Vec::new(),
             owner: BOOTSTRAP_ROLE,
             acl: None,
+            since: Since::default(),
         }
     }
 }
@@ -60,7 +64,7 @@ pub struct Database {
     /// The defaults of new connections, from ALTER DATABASE ... SET.
     pub settings: BTreeMap<String, String>,
     /// A tombstone: the database of this name was dropped or renamed. A connection to the name
-    /// fails, where a name that never existed may reach the default database.
+    /// fails, even if the name is an alias of the default database.
     pub dropped: bool,
     /// The UTF-8 locale that the database was created with. None: only ASCII letters have a case.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,6 +75,9 @@ pub struct Database {
     /// Only in the default database, if the cluster was repartitioned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layout: Option<super::Layout>,
+    /// Only in the default database: a role that a user had created was dropped.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub had_roles: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Catalog, DEFAULT_DATABASE};
 use kernel_base::error::Error;
+use kernel_sql_types::settings::HELD_BEFORE;
 
 /// A field of the default database. It stays when the restore has finished.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +31,12 @@ impl Catalog {
     pub fn restore(&self) -> Option<&Restore> {
         let database = self.object(DEFAULT_DATABASE)?.as_database()?;
         database.restore.as_ref()
+    }
+
+    /// The stored value of `dbos.held_before`.
+    pub fn held_before(&self) -> Option<&str> {
+        let database = self.object(DEFAULT_DATABASE)?.as_database()?;
+        database.settings.get(HELD_BEFORE).map(String::as_str)
     }
 
     pub fn unfinished_restore(&self) -> Option<&Restore> {

@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 use serde::{Deserialize, Serialize};
 
 use super::names::Space;
+use super::since::Right;
 use super::{Acl, AclKind, Catalog, Meta, Object};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::DEFAULT_USER;
@@ -59,6 +60,13 @@ impl Role {
     /// True for the roles whose names start with `pg_`.
     pub fn is_predefined(&self) -> bool {
         (DATABASE_OWNER_ROLE..=MONITOR_ROLE).contains(&self.meta.oid)
+    }
+
+    /// False for the built-in roles, and for the groups that system services create.
+    pub fn is_made_by_user(&self) -> bool {
+        let is_built_in = self.meta.oid == BOOTSTRAP_ROLE || self.is_predefined();
+        let is_system_group = self.name.starts_with("dbos_") && !self.login;
+        !is_built_in && !is_system_group
     }
 
     pub fn default_acl(&self, within: u32, kind: AclKind) -> Option<&Acl> {
@@ -163,17 +171,43 @@ impl Catalog {
     /// `role` and the roles that it is a member of, directly or not. With `inherited`, only those
     /// whose privileges it has.
     pub fn memberships(&self, role: u32, inherited: bool) -> Vec<u32> {
-        let database_owner = self.current_database().map(|database| database.meta.owner);
-        let (mut found, mut next) = (vec![role], 0);
-        while let Some(&oid) = found.get(next) {
-            next += 1;
-            let Some(member) = self.role_by_oid(oid).filter(|r| r.inherit || !inherited) else {
-                continue;
+        self.memberships_at(role, inherited, self.rights_version)
+    }
+
+    /// As `memberships`, without those that began after `version`.
+    pub(super) fn memberships_at(
+        &self,
+        role: u32,
+        inherited: bool,
+        version: Option<u64>,
+    ) -> Vec<u32> {
+        let database = self.current_database().map(|database| &database.meta);
+        self.reachable(role, |member| {
+            let had = |right| self.had(&member.meta, right, version);
+            if inherited && !(member.inherit && had(Right::Inheritance)) {
+                return Vec::new();
+            }
+            let is_owned = |database: &Meta| {
+                database.owner == member.meta.oid && self.had(database, Right::Ownership, version)
             };
-            let implicit = (database_owner == Some(oid)).then_some(DATABASE_OWNER_ROLE);
-            for granted in member.member_of.keys().copied().chain(implicit) {
-                if !found.contains(&granted) {
-                    found.push(granted);
+            let implicit = database
+                .is_some_and(is_owned)
+                .then_some(DATABASE_OWNER_ROLE);
+            let granted = member.member_of.keys().copied();
+            let granted = granted.filter(|role| had(Right::Membership(*role)));
+            granted.chain(implicit).collect()
+        })
+    }
+
+    /// `role`, and all roles to which `next` leads from it.
+    pub(super) fn reachable(&self, role: u32, next: impl Fn(&Role) -> Vec<u32>) -> Vec<u32> {
+        let mut found = vec![role];
+        let mut visited = 0;
+        while let Some(&oid) = found.get(visited) {
+            visited += 1;
+            for other in self.role_by_oid(oid).map_or(Vec::new(), |own| next(own)) {
+                if !found.contains(&other) {
+                    found.push(other);
                 }
             }
         }

@@ -22,11 +22,11 @@ use super::{Meta, serial};
 use crate::DataType;
 use crate::catalog::Identity;
 use crate::catalog::OnCommit;
-pub use capture::{Capture, CaptureLevel};
+pub use capture::{Capture, CaptureLevel, CapturedSince};
 pub use constraint::{CheckDef, ForeignKey};
 pub use index::{Index, IndexColumn, IndexState};
 pub use personal::Personal;
-pub use policy::{Policy, RowSecurity};
+pub use policy::{Policy, Restriction, RowSecurity};
 pub use sequence::{Sequence, SequenceType};
 pub use trigger::{Trigger, TriggerCall};
 

@@ -4,6 +4,9 @@
 //! undone and committed with those rows. They reach the store before each savepoint and at the end
 //! of the statement. The events of reads are no part of the transaction: a rollback must not hide
 //! what it has seen.
+//!
+//! A job, a workflow and a merge can be undone as a whole. They therefore also leave a [`Note`] for
+//! each change that has no events of rows.
 
 use std::cell::Cell;
 use std::collections::HashSet;
@@ -15,11 +18,14 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::arena::Pooled;
 use super::{ExecCtx, keys};
 use crate::Value;
-use crate::catalog::{Capture, CaptureLevel, FunctionDef, Object, Table};
-use crate::provenance::{ACTS_FOR, CALL, EventKind, Origin, put_event};
+use crate::catalog::{Capture, CaptureLevel, FunctionDef, Object, PG_CATALOG, PG_TEMP, Table};
+use crate::plan::RowRules;
+use crate::provenance::{ACTS_FOR, CALL, EventKind, Note, NoteKind, Origin, put_event};
 use kernel_base::error::{Class, Result};
+use kernel_base::format::Format;
 use kernel_base::journal::Entry;
 use kernel_base::transaction::Slot;
+use kernel_sql_types::quote::qualified;
 
 /// A record ends with the event that exceeds this size.
 const RECORD_BYTES: usize = 256 << 10;
@@ -53,8 +59,7 @@ impl Numbers {
     }
 }
 
-/// Each thread counts from a random start. The id must not derive from the transaction's seed,
-/// because it would reveal the values of `gen_random_uuid()`.
+/// Each thread counts from a random start.
 fn new_id() -> u64 {
     thread_local! {
         static NEXT: Cell<u64> = Cell::new((RandomState::new().hash_one(0) >> 2) + 1);
@@ -72,6 +77,8 @@ pub(super) struct Pending {
     calls: (Vec<Draft>, usize),
     /// Hashes of the events in `reads` that a join may repeat.
     joined: HashSet<u64>,
+    /// The tables without capture whose writes the statement has noted.
+    noted: Vec<u32>,
 }
 
 struct Draft {
@@ -153,6 +160,7 @@ impl Pending {
                 reads: None,
                 calls: Default::default(),
                 joined: HashSet::new(),
+                noted: Vec::new(),
             })
         });
         ctx.state.captured.transaction = pending.transaction;
@@ -169,8 +177,7 @@ impl Pending {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
         let slot = rows.first().filter(|_| !ctx.is_overlay);
-        let slot = slot.and_then(|row| keys::slot_of(table.0, row));
-        let partition = u32::from(slot.unwrap_or(0)) % ctx.env.partitions;
+        let partition = partition_of(slot.and_then(|row| keys::slot_of(table.0, row)), ctx);
         let mut found = self.writes.iter().position(|d| d.partition == partition);
         let is_complete = |d: &Draft| {
             d.procedure != ctx.procedure
@@ -236,6 +243,10 @@ impl Pending {
     }
 }
 
+fn partition_of(slot: Option<Slot>, ctx: &ExecCtx<'_>) -> u32 {
+    u32::from(slot.unwrap_or(0)) % ctx.env.partitions
+}
+
 fn store(draft: &Draft, transaction: u64, ctx: &mut ExecCtx<'_>) -> Result<()> {
     ctx.state.captured.records += 1;
     let id = (transaction, ctx.state.captured.records);
@@ -248,17 +259,72 @@ fn store(draft: &Draft, transaction: u64, ctx: &mut ExecCtx<'_>) -> Result<()> {
 /// Records the insertion, update or deletion of a row.
 #[inline]
 pub(super) fn write(
-    table: &Table,
+    rules: &RowRules,
     old: Option<&[Value]>,
     new: Option<&[Value]>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
+    let table = &rules.table;
     match &table.capture {
         Some(capture) if ctx.committed.branch.is_none() => {
             write_captured((table, capture), old, new, ctx)
         }
-        _ => Ok(()),
+        Some(_) => Ok(()),
+        None => write_uncaptured(rules, || keys::slot_of(table, new.or(old)?), ctx),
     }
+}
+
+/// Notes a write to a table without capture. `slot` gives the slot of the row.
+#[inline]
+pub(super) fn write_uncaptured(
+    rules: &RowRules,
+    slot: impl FnOnce() -> Option<Slot>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let context = ctx.env.context.as_deref();
+    if rules.is_merged || context.is_some_and(|own| own.has_job_or_workflow) {
+        note_table(&rules.table, slot(), ctx)?;
+    }
+    Ok(())
+}
+
+#[inline(never)]
+fn note_table(table: &Table, slot: Option<Slot>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let oid = table.meta.oid;
+    let pending = ctx.captured.as_ref();
+    if pending.is_some_and(|own| own.noted.contains(&oid))
+        || ctx.committed.branch.is_some()
+        || table.schema.starts_with(PG_TEMP)
+        || table.schema == PG_CATALOG
+    {
+        return Ok(());
+    }
+    let written = Note {
+        kind: NoteKind::Uncaptured,
+        oid,
+        name: qualified(&table.schema, &table.name),
+    };
+    note(vec![written], slot, ctx)?;
+    Pending::with(ctx, |pending, _| pending.noted.push(oid));
+    Ok(())
+}
+
+/// Stores notes in the journal of the slot's partition. They pass a full journal, which must stop
+/// only the writers of captured tables. There are none until an upgrade has finished.
+pub fn note(notes: Vec<Note>, slot: Option<Slot>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    if !Format::Notes.is_active() {
+        return Ok(());
+    }
+    Pending::with(ctx, |pending, ctx| {
+        let mut draft = Draft::new(partition_of(slot, ctx), pending.transaction, ctx);
+        draft.is_essential = true;
+        for note in notes {
+            let shape = note.put(&mut draft.body);
+            draft.shapes.push(shape);
+            draft.events += 1;
+        }
+        store(&draft, pending.transaction, ctx)
+    })
 }
 
 fn write_captured(
@@ -291,7 +357,7 @@ pub(super) fn call(
 ) -> Result<()> {
     ctx.state.captured.calls += 1;
     Pending::with(ctx, |pending, ctx| {
-        let partition = u32::from(slot.unwrap_or(0)) % ctx.env.partitions;
+        let partition = partition_of(slot, ctx);
         let outer = std::mem::replace(&mut ctx.procedure, function);
         let mut draft = Draft::new(partition, pending.transaction, ctx);
         ctx.procedure = outer;
@@ -357,6 +423,7 @@ pub(crate) fn store_writes(ctx: &mut ExecCtx<'_>) -> Result<()> {
 pub(super) fn discard_writes(ctx: &mut ExecCtx<'_>) {
     if let Some(pending) = &mut ctx.captured {
         pending.writes.clear();
+        pending.noted.clear();
     }
 }
 
@@ -384,6 +451,7 @@ pub fn finish<T>(result: Result<T>, ctx: &mut ExecCtx<'_>) -> Result<T> {
             .is_err_and(|e| e.sqlstate() == sqlstate::INTERNAL_ERROR);
     Pending::with(ctx, |pending, ctx| {
         pending.writes.clear();
+        pending.noted.clear();
         if is_internal {
             pending.calls = Default::default();
         }

@@ -181,6 +181,17 @@ impl Entry {
         Ok(found.pop())
     }
 
+    /// For a deleted entry in a branch. Unique values that a program inserts and deletes again are a
+    /// lock, which leaves no write. This read lets a serializable merge find a holder on the trunk.
+    pub fn read_freed_values(&self, store: &mut dyn Store) -> Result<()> {
+        if !self.exclusive {
+            return Ok(());
+        }
+        let mut end = Pooled::copy_of(self.prefix());
+        keys::move_to_end(&mut end);
+        store.scan(self.rivals(&end), &mut Vec::new())
+    }
+
     fn rivals<'a>(&'a self, end: &'a [u8]) -> Scan<'a> {
         Scan::forward(self.prefix(), end, 1, self.slot)
     }

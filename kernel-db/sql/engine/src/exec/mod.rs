@@ -246,7 +246,7 @@ impl<'a> ExecCtx<'a> {
             catalog: &**self.state.catalog(self.committed),
             ret: crate::DataType::Unknown,
             wall_us: self.env.wall_us,
-            seed: &mut self.env.seed,
+            random: &mut self.env.random,
             wait: self.env.wait.as_mut(),
             lease: self.env.lease.as_mut(),
             clock: &mut self.env.clock,
@@ -519,7 +519,7 @@ pub fn eval_expr(expr: &Expr, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result
 pub fn detached_env() -> TxnEnv {
     TxnEnv {
         wall_us: 0,
-        seed: 0,
+        random: 0.into(),
         partition: 0,
         partitions: 1,
         budget: kernel_base::transaction::Budget::new(1_000),
@@ -548,7 +548,7 @@ mod tests {
     fn refused(budget: Budget, bytes: usize) -> (String, usize) {
         let mut env = TxnEnv {
             wall_us: 0,
-            seed: 0,
+            random: 0.into(),
             partition: 0,
             partitions: 1,
             budget,

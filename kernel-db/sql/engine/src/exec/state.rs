@@ -89,6 +89,11 @@ impl TxnState {
         }
     }
 
+    /// The id of the transaction's provenance events.
+    pub fn transaction_id(&self) -> u64 {
+        self.captured.transaction
+    }
+
     /// The transaction's private catalogue if it has one, else `committed`.
     #[inline]
     pub fn catalog<'a>(&'a self, committed: &'a Arc<Catalog>) -> &'a Arc<Catalog> {

@@ -117,14 +117,15 @@ fn lease_claim(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     else {
         return Err(mismatch(args));
     };
-    let table = oid::object_id(*oid).and_then(|id| catalog_of(context).table_by_oid(id));
-    let Some(table) = table else {
+    let catalog = catalog_of(context);
+    let table = oid::object_id(*oid).and_then(|id| catalog.table_by_oid(id));
+    let Some(table) = table.filter(|own| catalog.is_in_current_database(own.meta.parent)) else {
         return Ok(Value::Null);
     };
     // A claim holds up readers, so it needs what LOCK TABLE needs for that.
     let role = Caller::of(context).role();
     let changing = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
-    catalog_of(context).require_of(role, table.secured(), changing)?;
+    catalog.require_of(role, table.secured(), changing)?;
     let table = table.id;
     let (holder, lease) = (*holder, *lease);
     Ok(ask(

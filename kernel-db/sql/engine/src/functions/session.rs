@@ -236,6 +236,9 @@ fn current_setting(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     if name.eq_ignore_ascii_case(settings::TAKES_LOCKS) {
         return Ok(if ctx.takes_locks { "on" } else { "off" }.into());
     }
+    if name.eq_ignore_ascii_case(settings::HELD_BEFORE) {
+        return Ok(catalog_of(ctx).held_before().unwrap_or_default().into());
+    }
     match settings::shown(ctx.context(), name) {
         Some(value) => Ok(value.into()),
         None if args.get(1) == Some(&Value::Bool(true)) => Ok(Value::Null),

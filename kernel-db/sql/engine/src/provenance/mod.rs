@@ -3,9 +3,11 @@
 //! `exec/capture.rs` records them, `kernel_base::journal` stores them, and `kernel-sql-system` reads
 //! them.
 
+mod note;
 mod record;
 mod shape;
 
+pub use note::{Note, NoteKind};
 pub use record::{CALL, Event, EventKind, Origin, put_event};
 pub use shape::{Decoder, Shape};
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::{Note, NoteKind};
 use crate::catalog::Table;
 use crate::json::{canonical, write_string};
 use crate::{DataType, Value, codec, text};
@@ -22,6 +23,8 @@ struct Description {
     /// Indexes into `columns`.
     key: Vec<usize>,
     has_row_id: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    note: Option<NoteKind>,
 }
 
 #[derive(Debug)]
@@ -48,8 +51,25 @@ impl Shape {
             columns: columns.map(|c| (c.name.clone(), c.data_type)).collect(),
             key: table.primary_key.iter().map(index).collect(),
             has_row_id: table.hidden_row_id,
+            note: None,
         };
-        let json = serde_json::to_vec(&description).unwrap_or_default();
+        Self::encode(&description, positions)
+    }
+
+    pub(super) fn of_note(note: Note) -> Self {
+        let description = Description {
+            oid: note.oid,
+            name: note.name,
+            columns: Vec::new(),
+            key: Vec::new(),
+            has_row_id: false,
+            note: Some(note.kind),
+        };
+        Self::encode(&description, Vec::new())
+    }
+
+    fn encode(description: &Description, positions: Vec<usize>) -> Self {
+        let json = serde_json::to_vec(description).unwrap_or_default();
         let id = xxh3_64(&json);
         Self {
             id,
@@ -109,6 +129,8 @@ pub struct Decoder {
     /// The table's `Meta::oid`.
     pub oid: u32,
     pub name: Value,
+    /// Some if the shape's events are notes, which have no rows.
+    pub note: Option<NoteKind>,
     names: Vec<String>,
     types: Vec<DataType>,
     key: Vec<usize>,
@@ -134,6 +156,7 @@ impl Decoder {
         let visible = own.columns.len().saturating_sub(own.has_row_id.into());
         Ok(Self {
             oid: own.oid,
+            note: own.note,
             name: Value::text(own.name.as_str()),
             names: own.columns.iter().map(|(name, _)| name.clone()).collect(),
             types: own.columns.iter().map(|(_, of)| *of).collect(),

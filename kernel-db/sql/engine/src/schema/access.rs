@@ -51,6 +51,8 @@ pub struct SchemaAccess {
     pub read_only: bool,
     /// How long the rows that TRUNCATE removes stay readable.
     pub history_s: u64,
+    /// The protocol version that all nodes use. DDL stores nothing that needs a later one.
+    pub protocol: u32,
 }
 
 impl SchemaAccess {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rpds::{ListSync, RedBlackTreeSetSync};
 
-use crate::catalog::{Catalog, DEFAULT_DATABASE, Database, Dropped, Layout, Object};
+use crate::catalog::{Catalog, DEFAULT_DATABASE, Database, Dropped, Layout, Object, Start};
 use kernel_base::error::{Error, Result};
 
 /// In a private catalogue, stands for the version that the transaction will commit.
@@ -56,6 +56,26 @@ impl Uncommitted {
             index,
             version: PENDING,
         });
+    }
+
+    /// True if the transaction gives a right that needs its start.
+    pub fn begins_rights(&self) -> bool {
+        let mut objects = self
+            .changed
+            .iter()
+            .filter_map(|oid| self.catalog.object(*oid));
+        objects.any(|object| object.meta().since.is_pending())
+    }
+
+    /// Gives those rights their start. Without one, they count as always held.
+    pub fn start_rights(&mut self, start: Option<Start>) {
+        for &oid in &self.changed {
+            let object = self.catalog.object(oid);
+            if let Some(mut object) = object.filter(|own| own.meta().since.is_pending()).cloned() {
+                object.meta_mut().since.commit(start);
+                Arc::make_mut(&mut self.catalog).install(object);
+            }
+        }
     }
 
     pub fn catalog(&self) -> &Arc<Catalog> {

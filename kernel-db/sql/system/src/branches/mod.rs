@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use kernel_base::branch::Branch;
 use kernel_base::branch::reads::TableReads;
-use kernel_base::branch::registry::Record;
+use kernel_base::branch::registry::{NEVER, Record};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::StoreMode;
 use kernel_sql_engine::catalog::{denied, oid};
@@ -20,7 +20,6 @@ pub(crate) use relations::SETS;
 
 const NAME_BYTES_MAX: usize = 63;
 const DAY_S: i64 = 86_400;
-const LIFETIME_DEFAULT_S: i64 = 7 * DAY_S;
 const LIFETIME_MAX_S: i64 = 90 * DAY_S;
 
 /// None for any other function. No argument is NULL.
@@ -80,22 +79,24 @@ fn new_branch(name: &str, options: Option<&Value>, ctx: &ExecCtx<'_>) -> Result<
         _ => Default::default(),
     };
     let (catalog, role, now_us) = (ctx.catalog(), ctx.role(), ctx.env.wall_us);
-    let (mut owner, mut lifetime_s, mut snapshot, mut is_brief) =
-        (role, LIFETIME_DEFAULT_S, None, false);
+    let mut owner = role;
+    let mut lifetime_s = None;
+    let mut snapshot = None;
+    let mut is_brief = false;
     for (option, value) in options {
         match (option.as_str(), value) {
             ("snapshot" | "owner" | "brief" | "expires_s", Json::Null) => {}
             ("snapshot", Json::String(name)) => snapshot = Some(name),
             ("owner", Json::String(name)) => owner = catalog.existing_role(&name)?.meta.oid,
             ("brief", Json::Bool(value)) => is_brief = value,
-            ("expires_s", Json::Number(seconds)) => lifetime_s = seconds.as_i64().unwrap_or(0),
+            ("expires_s", Json::Number(seconds)) => lifetime_s = seconds.as_i64().or(Some(0)),
             _ => {
                 return Err(Error::invalid_parameter(format!("invalid option \"{option:.80}\" of a branch"))
                     .hint("the options are snapshot and owner (text), expires_s (integer) and brief (boolean)"));
             }
         }
     }
-    if !(1..=LIFETIME_MAX_S).contains(&lifetime_s) {
+    if lifetime_s.is_some_and(|seconds| !(1..=LIFETIME_MAX_S).contains(&seconds)) {
         return Err(Error::invalid_parameter(
             "a branch expires after 1 second to 90 days",
         ));
@@ -111,7 +112,8 @@ fn new_branch(name: &str, options: Option<&Value>, ctx: &ExecCtx<'_>) -> Result<
         },
         owner,
         created_us: now_us,
-        expires_us: now_us + lifetime_s * 1_000_000,
+        expires_us: lifetime_s.map_or(NEVER, |seconds| now_us + seconds * 1_000_000),
+        is_expiry_chosen: true,
         schema_version: 0,
     };
     branch::require_owner(catalog, role, &record)?;

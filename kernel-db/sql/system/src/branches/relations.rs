@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use super::definitions::differences;
 use kernel_base::branch::reads::{Span, TableReads};
-use kernel_base::branch::registry::{HOME, Record};
+use kernel_base::branch::registry::{HOME, Mark, Record};
 use kernel_base::branch::{BranchStore, Mode, Pages, Space, refused};
 use kernel_base::error::{Error, Result};
 use kernel_base::notifications::Notification;
 use kernel_base::transaction::Store;
-use kernel_sql_engine::catalog::{CaptureLevel, Catalog, Object, Table, oid};
+use kernel_sql_engine::catalog::{CaptureLevel, Catalog, Object, Privileges, Table, denied, oid};
 use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::branch::{self, Base, Diff, OwnObjects};
 use kernel_sql_engine::exec::{ExecCtx, keys, row_bytes};
@@ -86,6 +86,16 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
             conflicts,
         )
     }),
+    ("dbos_branch_stale_reads", |given| {
+        let columns = [
+            ("database_name", Text),
+            ("table_name", Text),
+            ("key", Jsonb),
+            ("reason", Text),
+        ];
+        let args = (&[Text][..], given);
+        function("dbos_branch_stale_reads", args, &columns, stale_reads)
+    }),
     ("dbos_branch_reads", |given| {
         let columns = [
             ("table_name", Text),
@@ -137,6 +147,10 @@ impl Opened {
         if branch::branch_of(ctx.env).is_some_and(|own| own != record.branch) {
             return Err(refused("examine another branch"));
         }
+        if !ctx.acting_catalog().could_set_role(record.schema_version) {
+            let error = denied(format!("permission denied for branch {}", record.name));
+            return Err(error.hint("the user joined its current role after the base: RESET ROLE"));
+        }
         Ok(Self {
             base: cluster(ctx)?.branch_base(&record)?,
             own: branch::own_objects(record.branch, &mut *store)?,
@@ -177,17 +191,29 @@ fn tables(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows
             qualified(&table.schema, &table.name).into(),
             Value::Oid(oid::table(table)),
             Value::Bool(opened.base.rules.modes.of(table.id) != Mode::Plain),
-            Value::Bool(opened.diff(&catalog, table, ctx).is_ok()),
+            Value::Bool(
+                may_connect(ctx, &catalog, table) && opened.diff(&catalog, table, ctx).is_ok(),
+            ),
         ]
     };
     Ok(listed(changed.iter().map(row).collect()))
+}
+
+/// True for a table of the connection's database, or of one that is open to the role.
+fn may_connect(ctx: &ExecCtx<'_>, catalog: &Catalog, table: &Table) -> bool {
+    let (oid, _) = branch::database_of(catalog, table.meta.parent);
+    let database = catalog.object(oid).and_then(Object::secured);
+    oid == ctx.catalog().scope().database
+        || database.is_none_or(|own| catalog.allows(ctx.role(), own, Privileges::CONNECT))
 }
 
 fn diff(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
     let opened = Opened::new(&args[0], ctx)?;
     let catalog = opened.catalog(ctx);
     let table = oid::object_id(oid::oid_of(&args[1])).and_then(|id| catalog.table_by_oid(id));
+    // A refusal would name the table of a closed database.
     let table = table
+        .filter(|table| may_connect(ctx, &catalog, table))
         .ok_or_else(|| Error::new(sqlstate::UNDEFINED_TABLE, "the branch has no such table"))?;
     let (mut diff, mut store) = (opened.diff(&catalog, table, ctx)?, opened.store);
     diff.has_rows = args.get(2) != Some(&Value::Bool(false));
@@ -271,18 +297,33 @@ fn conflicts(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<R
     let mut opened = Opened::new(&args[0], ctx)?;
     let found = branch::conflicts(opened.record, &mut *opened.store, ctx)?;
     let row = |conflict: branch::Conflict| {
-        let key = conflict
-            .key
-            .map_or(Value::Null, |key| Value::Jsonb(key.into()));
-        let names = [
-            conflict.database.into(),
-            conflict.table.into(),
-            key,
-            conflict.reason.into(),
-        ];
+        let names = describe(&conflict);
         names.into_iter().chain(conflict.rows).collect()
     };
     Ok(listed(found.into_iter().map(row).collect()))
+}
+
+/// It has rows only for the branch of a job.
+fn stale_reads(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+    let mut opened = Opened::new(&args[0], ctx)?;
+    let marks = Mark::all_of(opened.record.branch, &mut *opened.store)?;
+    if !marks.into_iter().any(Mark::is_of_job) {
+        return Ok(listed(Vec::new()));
+    }
+    let unstored = cluster(ctx)?.unstored_reads(opened.record.branch)?;
+    let mut store = crate::provenance::snapshot(ctx)?;
+    let found = branch::stale_reads(opened.record, unstored, &mut *store, ctx)?;
+    Ok(listed(found.iter().map(describe).collect()))
+}
+
+fn describe(conflict: &branch::Conflict) -> Vec<Value> {
+    let key = conflict.key.as_deref();
+    vec![
+        conflict.database.as_str().into(),
+        conflict.table.as_str().into(),
+        key.map_or(Value::Null, |key| Value::Jsonb(key.into())),
+        conflict.reason.as_str().into(),
+    ]
 }
 
 /// A user's table has one row, with the digest of what the branch shows in the spans now. A service's

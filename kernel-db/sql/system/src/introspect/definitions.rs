@@ -1,7 +1,7 @@
 //! The SQL that would create an index, a constraint or a function again.
 
 use super::model::{
-    Class, Constraint, ConstraintKind, action_names, column_name, index_or_primary,
+    Class, Constraint, ConstraintKind, action_names, column_name, condition, index_or_primary,
 };
 use super::{deparse, reg};
 use kernel_sql_engine::catalog::{
@@ -161,7 +161,7 @@ pub(super) fn constraint(catalog: &Catalog, constraint: Constraint<'_>, pretty: 
             )
         }
         ConstraintKind::Check(check) => {
-            let text = deparse::expression(catalog, Some(table), &check.expr, pretty);
+            let text = deparse::expression(catalog, Some(table), &condition(table, check), pretty);
             format!(" ({text})")
         }
         ConstraintKind::Foreign(key) => {

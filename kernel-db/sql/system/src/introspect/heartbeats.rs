@@ -16,7 +16,8 @@ pub(super) fn call(is_heartbeat: bool, args: &[Value], ctx: &mut ExecCtx<'_>) ->
         return Err(Error::internal("a heartbeat needs a table and two numbers"));
     };
     let catalog = ctx.catalog();
-    let table = oid::object_id(oid::oid_of(table)).and_then(|id| catalog.table_by_oid(id));
+    let table =
+        super::model::object_by_oid(catalog, oid::oid_of(table)).and_then(|own| own.as_table());
     let table = table
         .ok_or_else(|| Error::new(sqlstate::WRONG_OBJECT_TYPE, "a heartbeat needs a table"))?;
     if is_heartbeat {

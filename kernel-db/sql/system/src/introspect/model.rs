@@ -7,8 +7,8 @@ use super::oid::{self, Part};
 use kernel_base::context::Context;
 use kernel_sql_engine::catalog::{
     BOOTSTRAP_ROLE, Catalog, CheckDef, ColumnDef, DEFAULT_DATABASE, Deferral, EnumDef, ForeignKey,
-    FunctionDef, Index, IndexColumn, KERNEL_SCHEMA, Meta, Object, PUBLIC, ReferentialAction,
-    Relation, Secured, Sequence, Table, is_built_in_schema, system,
+    FunctionDef, Index, IndexColumn, KERNEL_SCHEMA, Meta, Object, PUBLIC, Personal,
+    ReferentialAction, Relation, Secured, Sequence, Table, is_built_in_schema, system,
 };
 use kernel_sql_types::quote::{qualified, quoted_identifier};
 
@@ -298,14 +298,29 @@ pub(super) struct Constraint<'a> {
 pub(super) enum ConstraintKind<'a> {
     /// The primary key (`None`) or a UNIQUE or EXCLUDE constraint.
     Key(Option<&'a Index>),
-    Check(&'a CheckDef),
+    /// `None` stands for the marks of personal data.
+    Check(Option<&'a CheckDef>),
     Foreign(&'a ForeignKey),
+}
+
+/// A table's CHECK constraints, and its marks of personal data (`None`), if it has any.
+pub(super) fn checks(table: &Table) -> impl Iterator<Item = Option<&CheckDef>> {
+    let marks = table.marks_as_check().map(|_| None);
+    table.checks.iter().map(Some).chain(marks)
+}
+
+/// The condition of an entry of [`checks`].
+pub(super) fn condition(table: &Table, check: Option<&CheckDef>) -> String {
+    let declared = check.map(|check| check.expr.clone());
+    declared
+        .or_else(|| table.marks_as_check())
+        .unwrap_or_default()
 }
 
 pub(super) fn constraints(table: &Table) -> impl Iterator<Item = Constraint<'_>> {
     let keys = indexes(table).filter(|index| index.is_none_or(|index| index.is_constraint));
     keys.map(ConstraintKind::Key)
-        .chain(table.checks.iter().map(ConstraintKind::Check))
+        .chain(checks(table).map(ConstraintKind::Check))
         .chain(table.foreign_keys.iter().map(ConstraintKind::Foreign))
         .map(move |kind| Constraint { table, kind })
 }
@@ -327,7 +342,7 @@ impl<'a> Constraint<'a> {
     pub fn part(self) -> Part {
         match self.kind {
             ConstraintKind::Key(index) => Part::Key(index.map_or(0, |index| index.id)),
-            ConstraintKind::Check(check) => Part::check(&check.name),
+            ConstraintKind::Check(_) => Part::check(self.name()),
             ConstraintKind::Foreign(key) => Part::ForeignKey(key.id),
         }
     }
@@ -340,7 +355,8 @@ impl<'a> Constraint<'a> {
         match self.kind {
             ConstraintKind::Key(None) => &self.table.primary_key_name,
             ConstraintKind::Key(Some(index)) => &index.name,
-            ConstraintKind::Check(check) => &check.name,
+            ConstraintKind::Check(None) => Personal::CHECK,
+            ConstraintKind::Check(Some(check)) => &check.name,
             ConstraintKind::Foreign(key) => &key.name,
         }
     }
@@ -368,7 +384,7 @@ impl<'a> Constraint<'a> {
             ConstraintKind::Key(Some(index)) => {
                 (index.columns.iter().filter_map(IndexColumn::position)).collect()
             }
-            ConstraintKind::Check(check) => super::deparse::columns_in(self.table, &check.expr),
+            ConstraintKind::Check(check) => self.table.columns_in(&condition(self.table, check)),
         };
         let numbers = positions.into_iter().map(|at| self.table.number_of(at));
         numbers.collect()
@@ -385,7 +401,7 @@ impl<'a> Constraint<'a> {
     pub fn is_validated(self) -> bool {
         match self.kind {
             ConstraintKind::Key(_) => true,
-            ConstraintKind::Check(check) => !check.not_valid,
+            ConstraintKind::Check(check) => check.is_none_or(|check| !check.not_valid),
             ConstraintKind::Foreign(key) => !key.not_valid,
         }
     }
@@ -394,7 +410,7 @@ impl<'a> Constraint<'a> {
         match self.kind {
             ConstraintKind::Key(None) => self.table.primary_key_comment.as_deref(),
             ConstraintKind::Key(Some(index)) => index.constraint_comment.as_deref(),
-            ConstraintKind::Check(check) => check.comment.as_deref(),
+            ConstraintKind::Check(check) => check?.comment.as_deref(),
             ConstraintKind::Foreign(key) => key.comment.as_deref(),
         }
     }

@@ -2,15 +2,37 @@
 
 use super::rows::Cell;
 use kernel_sql_engine::functions::set::{Resolver, Rows, SetFunction};
-use kernel_sql_types::DataType::{self, Bool, Char, Regclass, Text};
+use kernel_sql_types::DataType::{self, Bool, Char, Regclass, Text, Timestamptz};
 use kernel_sql_types::{Value, array};
 
 pub(crate) const SETS: &[(&str, Resolver)] = &[
     ("aclexplode", super::acl_items::explode),
+    ("dbos_roles_held", roles_held),
     ("pg_get_keywords", keywords),
     ("pg_options_to_table", options_to_table),
     ("pg_partition_ancestors", partition_ancestors),
 ];
+
+/// The roles whose privileges the caller has, each with the time since which it has had them.
+fn roles_held(args: &[DataType]) -> Option<SetFunction> {
+    args.is_empty().then(|| SetFunction {
+        name: "dbos_roles_held",
+        args: Vec::new(),
+        columns: vec![("role_name".into(), Text), ("since".into(), Timestamptz)],
+        strict: true,
+        rows: |_, _, ctx| {
+            let catalog = ctx.acting_catalog();
+            let row = |oid| {
+                let name = catalog.role_by_oid(oid)?.name.as_str();
+                let since = catalog.has_privileges_since(oid)?;
+                Some(Ok(vec![name.value(), Value::Timestamptz(since.at_us)]))
+            };
+            let roles = catalog.memberships(ctx.role(), true);
+            let rows = Vec::from_iter(roles.into_iter().filter_map(row));
+            Ok(Box::new(rows.into_iter()) as Rows)
+        },
+    })
+}
 
 fn options_to_table(args: &[DataType]) -> Option<SetFunction> {
     (args.len() == 1).then(|| SetFunction {

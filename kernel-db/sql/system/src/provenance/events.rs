@@ -10,8 +10,8 @@ use crate::introspect::oid;
 use kernel_base::error::Result;
 use kernel_base::journal::{Mark, Page, Reader, Record, damaged};
 use kernel_base::transaction::Store;
-use kernel_sql_engine::catalog::{Catalog, Meta, Privileges, Table};
-use kernel_sql_engine::provenance::{CALL, Decoder, Event, EventKind, Origin};
+use kernel_sql_engine::catalog::{Catalog, Meta, Start as RightStart, Table};
+use kernel_sql_engine::provenance::{CALL, Decoder, Event, EventKind, NoteKind, Origin};
 use kernel_sql_types::Value;
 use kernel_sql_types::quote::qualified;
 
@@ -46,15 +46,18 @@ pub(super) struct Events {
     after: Option<u64>,
     pages: VecDeque<(Mark, Bytes)>,
     rows: VecDeque<Vec<Value>>,
-    /// By the shape's id. None for a table whose events the reader may not see.
-    decoders: HashMap<u64, Option<Decoder>>,
+    /// By the shape's id, each with the start of the reader's right. None without that right.
+    decoders: HashMap<u64, Option<(Decoder, RightStart)>>,
     kinds: [Value; 5],
 }
 
-/// Events show all rows and columns, so the role must be able to read all of them.
-pub(super) fn may_see(catalog: &Catalog, table: &Table) -> bool {
-    catalog.require(table.secured(), Privileges::SELECT).is_ok()
-        && !catalog.is_restricted(catalog.current_role(), table)
+/// The reader sees a table's events after this start. Events show all rows and columns, so its role
+/// must have been able to read all of them ever since. Only a superuser sees those of a dropped table.
+pub(super) fn visible_since(catalog: &Catalog, table: Option<&Table>) -> Option<RightStart> {
+    if catalog.is_superuser() {
+        return Some(RightStart::ALWAYS);
+    }
+    catalog.reads_all_since(table?)
 }
 
 pub(super) fn text(text: &str) -> Value {
@@ -183,9 +186,15 @@ impl Events {
         if !self.decoders.contains_key(&id) {
             let decoder = Decoder::new(shape)?;
             let table = self.catalog.table_by_oid(decoder.oid);
-            let is_visible =
-                self.database.is_none() || table.is_some_and(|own| may_see(&self.catalog, own));
-            self.decoders.insert(id, is_visible.then_some(decoder));
+            let since = match decoder.note {
+                // All roles of a database can read its catalogue.
+                Some(NoteKind::Create | NoteKind::Alter | NoteKind::Drop) => {
+                    Some(RightStart::ALWAYS)
+                }
+                _ => visible_since(&self.catalog, table.map(Arc::as_ref)),
+            };
+            self.decoders
+                .insert(id, since.map(|since| (decoder, since)));
         }
         Ok(())
     }
@@ -230,15 +239,22 @@ impl Events {
         for position in positions {
             let event = Event::take(&mut rest).ok_or_else(damaged)?;
             let decoder = self.decoders.get(&event.shape).ok_or_else(damaged)?;
-            let Some(decoder) = decoder.as_ref().filter(|_| position > after) else {
+            let Some((decoder, since)) = decoder else {
                 continue;
+            };
+            if position <= after || !since.precedes(at, origin.transaction) {
+                continue;
+            }
+            let kind = match decoder.note {
+                Some(note) => Value::text(note.name()),
+                None => self.kinds[event.kind as usize].clone(),
             };
             let mut row = Vec::with_capacity(COLUMNS);
             row.extend(self.place(position));
             row.extend([
                 Value::Timestamptz(at),
                 Value::Int8(id),
-                self.kinds[event.kind as usize].clone(),
+                kind,
                 database.clone(),
                 decoder.name.clone(),
                 Value::Oid(oid::object(&Meta::new(decoder.oid, 0))),
@@ -259,6 +275,9 @@ impl Events {
 
 /// The columns `key`, `old_row` and `new_row`.
 pub(super) fn images(event: &Event, decoder: &Decoder) -> Result<[Value; 3]> {
+    if decoder.note.is_some() {
+        return Ok([const { Value::Null }; 3]);
+    }
     let mut key = event.key.as_ref().map(|key| decoder.key(key)).transpose()?;
     let mut row = |image: &Option<Bytes>| match image {
         Some(image) => decoder.row(image).map(|(own, row)| {

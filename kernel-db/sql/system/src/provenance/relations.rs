@@ -2,16 +2,16 @@
 
 use std::ops::Range;
 
-use super::events::{Events, Start};
+use super::events::{Events, Start, visible_since};
 use crate::introspect::oid;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Acknowledge, Action, Backlog, Reader};
 use kernel_base::transaction::Store;
-use kernel_sql_engine::catalog::{Catalog, KERNEL_SCHEMA, Table, denied, system};
+use kernel_sql_engine::catalog::{CaptureLevel, Catalog, KERNEL_SCHEMA, Table, denied, system};
 use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::ExecCtx;
 use kernel_sql_engine::functions::set::{Resolver, Rows, SetFunction};
-use kernel_sql_types::DataType::{self, Int4, Int8, Text, Timestamptz};
+use kernel_sql_types::DataType::{self, Int4, Int8, Oid, Text, Timestamptz};
 use kernel_sql_types::quote::qualified;
 use kernel_sql_types::settings::{PURPOSE, purpose};
 use kernel_sql_types::{Value, array};
@@ -27,6 +27,7 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
     ("dbos_provenance_between", between),
     ("dbos_provenance_classified", super::accesses::classified),
     ("dbos_provenance_lost", super::accesses::lost),
+    ("dbos_provenance_readable", readable),
     ("dbos_provenance_trace", super::accesses::trace),
     ("dbos_provenance_feed", feed),
 ];
@@ -84,14 +85,24 @@ fn tables(catalog: &Catalog) -> Result<Vec<Vec<Value>>> {
         };
         let omitted = capture.omitted.iter().filter_map(|n| table.position_of(*n));
         let omitted = omitted.map(|at| Value::text(table.columns[at].name.as_str()));
+        let has_reads = table.captures(CaptureLevel::Reads);
+        let reads_since = has_reads.then(|| since(capture.since.reads_us));
         rows.push(vec![
             Value::Oid(oid::table(table)),
             Value::text(qualified(&table.schema, &table.name).as_str()),
             Value::text(capture.level.name()),
             array::value(Text, omitted.collect())?,
+            since(capture.since.writes_us),
+            reads_since.unwrap_or(Value::Null),
+            since(capture.since.layout_us),
         ]);
     }
     Ok(rows)
+}
+
+/// The time 0 is shown as `-infinity`.
+fn since(time_us: i64) -> Value {
+    Value::Timestamptz(if time_us == 0 { i64::MIN } else { time_us })
 }
 
 fn of_each_partition(
@@ -164,6 +175,34 @@ fn between(args: &[DataType]) -> Option<SetFunction> {
             let mut events = events(0..ctx.env.partitions, Start::Time(from), ctx)?;
             events.period = from..to;
             Ok(Box::new(events))
+        },
+    })
+}
+
+/// The tables of this database whose events the caller sees. It sees those after `since`, except
+/// those of the transaction that gave it the right.
+fn readable(args: &[DataType]) -> Option<SetFunction> {
+    let columns = [
+        ("table_oid", Oid),
+        ("since", Timestamptz),
+        ("transaction_id", Int8),
+    ];
+    args.is_empty().then(|| SetFunction {
+        name: "dbos_provenance_readable",
+        args: Vec::new(),
+        columns: columns.map(|(name, of)| (name.to_owned(), of)).into(),
+        strict: true,
+        rows: |_, _, ctx| {
+            let catalog = ctx.acting_catalog();
+            let mut rows = Vec::new();
+            for table in catalog.tables() {
+                ctx.step()?;
+                rows.extend(visible_since(&catalog, Some(table)).map(|since| {
+                    let at = Value::Timestamptz(since.at_us);
+                    vec![Value::Oid(oid::table(table)), at, number(since.transaction)]
+                }));
+            }
+            Ok(Box::new(rows.into_iter().map(Ok)))
         },
     })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::events::may_see;
+use super::events::visible_since;
 use crate::introspect::oid;
 use kernel_base::error::Result;
 use kernel_base::journal::{Page, Reader, Writer, Writers, damaged};
@@ -87,7 +87,8 @@ pub(super) fn rows(reader: &mut Reader<'_>, catalog: &Catalog) -> Result<Vec<Vec
         };
         let schema = catalog.object(table.meta.parent);
         let is_here = schema.is_some_and(|own| own.meta().parent == catalog.scope().database);
-        if is_here && may_see(catalog, table) {
+        let since = visible_since(catalog, Some(table));
+        if is_here && since.is_some_and(|since| since.at_us < writer.ts.cast_signed()) {
             let user = Some(writer.user.as_str()).filter(|user| !user.is_empty());
             rows.push(vec![
                 partition.clone(),

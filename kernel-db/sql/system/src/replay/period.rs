@@ -134,6 +134,12 @@ fn run(
                 while !rest.is_empty() {
                     let event = Event::take(&mut rest).ok_or_else(damaged)?;
                     let decoder = history.decoders.get(&event.shape).ok_or_else(damaged)?;
+                    if let Some(note) = decoder.note {
+                        let name = decoder.name.as_str().unwrap_or_default();
+                        let note = format!("a change of {name} ({}) was left out", note.name());
+                        *notes.entry(note).or_default() += 1;
+                        continue;
+                    }
                     let first = worlds[0].apply(&event, decoder, ctx.env)?;
                     if let Some(problem) = worlds[1].apply(&event, decoder, ctx.env)?.or(first) {
                         let table = decoder.name.as_str().unwrap_or_default();

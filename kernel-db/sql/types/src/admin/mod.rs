@@ -28,11 +28,11 @@ pub fn is_join_role(name: &str) -> bool {
     name.strip_prefix(ROLE_PREFIX).is_some_and(is_id)
 }
 
-/// An object whose definition a rollback changes.
+/// An object whose definition a rollback changes, or whose protection it keeps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedObject {
     pub kind: String,
     pub name: String,
-    /// `restored`, `reverted` or `dropped`.
+    /// `restored`, `reverted` or `dropped`; or a sentence that says what is kept.
     pub change: String,
 }

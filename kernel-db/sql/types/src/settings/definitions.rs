@@ -99,6 +99,7 @@ pub(super) static GENERAL: &[Definition] = &[
     }),
     fixed(kernel_base::branch::BRANCH, "", "string"),
     fixed(kernel_base::branch::BRANCH_STAMP, "", "string"),
+    free(super::HELD_BEFORE, "", "string", positive_real),
     free("dbos.job", "", "string", any),
     fixed(kernel_base::context::LOGIN_JOB, "", "string"),
     free("dbos.mount", "", "string", any),

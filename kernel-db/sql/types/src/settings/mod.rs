@@ -48,6 +48,10 @@ pub const IN_EXPLICIT_TRANSACTION: &str = "dbos.in_explicit_transaction";
 /// `current_setting` gives `on` for this name in a transaction that takes locks. It cannot be set.
 pub const TAKES_LOCKS: &str = "dbos.takes_locks";
 
+/// A restore stores its time, in seconds since the epoch, as this setting of the default database.
+/// Services start no work that is older. `current_setting` reads it from there in every session.
+pub const HELD_BEFORE: &str = "dbos.held_before";
+
 /// `off` refuses what a read-only transaction allows, but what still changes the cluster.
 pub const SIDE_EFFECTS: &str = "dbos.side_effects";
 /// Whether queries run over batches: `auto`, `on` or `off`.

@@ -18,7 +18,7 @@ use super::ReplicaDefaults;
 use super::health::Check;
 use super::order::{Launch, Order};
 use super::owner::Owner;
-use crate::jobs::spec::{NAMED_DIRECTORY, Steps};
+use crate::jobs::spec::{NAMED_DIRECTORY, SCRATCH_DIRECTORY, Steps};
 use crate::runner::{Account, FILES, Grants, PROGRAMS, RUNTIME, Runners, Sandbox, Service, Start};
 pub use files::{Endpoint, Sandboxes};
 use files::{Mount, Server};
@@ -85,6 +85,7 @@ pub fn wanted(
         rules,
         takes_allowed,
         needs_directory: launch.env.contains_key(NAMED_DIRECTORY) || is_slurm && !is_interactive,
+        works_in_scratch: launch.env.contains_key(SCRATCH_DIRECTORY),
         is_trusted,
         aliases: launch
             .controls
@@ -105,13 +106,11 @@ pub fn relayed(defaults: ReplicaDefaults) -> ReplicaDefaults {
             .iter_mut()
             .filter(|(name, _)| name.ends_with("_URL"))
         {
-            let database = url
-                .split('?')
-                .next()
-                .and_then(|front| front.rsplit('/').next());
+            let parameters = dbos_client::Parameters::parse(url).ok();
+            let database = parameters.as_ref().and_then(|all| all.get("dbname"));
             *url = format!(
                 "postgresql://{USER}@localhost/{}?host={RUNTIME}",
-                database.unwrap_or_default()
+                url_encode(database.unwrap_or_default().as_encoded_bytes())
             );
         }
         variables
@@ -161,6 +160,7 @@ impl Access {
             }
         };
         let relay = Relay::open(identity, socket::new_path()?, true)?;
+        sandbox.is_in_branch = identity.branch.is_some();
         sandbox.socket = relay.path().into();
         sandbox.secrets.clone_from(&files.secrets);
         sandbox.program.clone_from(&files.program);

@@ -1,10 +1,10 @@
 //! A Slurm job's processors, memory and variables, which follow from its final options.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::values;
 use crate::jobs::spec::{Environment, JobSpec};
-use crate::jobs::variables::{SLURM_NAMES, SLURM_SUBMIT_DIR};
+use crate::jobs::variables::{RESOURCE_TYPES, SLURM_NAMES, SLURM_SUBMIT_DIR};
 
 /// The prefixes of the variables that [`Allocation::complete`] sets, or that follow from those.
 const SUBMISSION_VARIABLES: [&str; 16] = [
@@ -37,6 +37,8 @@ pub struct Allocation {
     gpus_per_task: Option<u64>,
     memory_per_cpu: Option<u64>,
     memory_per_gpu: Option<u64>,
+    /// The labels for the types of resources, by option.
+    types: BTreeMap<String, Vec<String>>,
 }
 
 fn product(a: Option<u64>, b: Option<u64>) -> Option<u64> {
@@ -61,6 +63,13 @@ impl Allocation {
         Ok(true)
     }
 
+    /// Notes the types of resources that an option names, such as the model of a GPU.
+    pub(super) fn require_types(&mut self, option: &str, value: &str) -> Result<(), String> {
+        self.types
+            .insert(option.into(), values::types(option, value)?);
+        Ok(())
+    }
+
     /// The processors of one task, and the number of tasks on each node if an option gives it.
     pub(super) fn per_node(&self) -> (u64, Option<u64>) {
         (self.cpus_per_task.unwrap_or(1), self.tasks_per_node)
@@ -69,6 +78,12 @@ impl Allocation {
     /// Adds the totals and Slurm's variables to a specification that has the command line's
     /// options. With `keeps_memory`, the specification's memory overrides the directives.
     pub fn complete(&self, spec: &mut JobSpec, keeps_memory: bool) {
+        let types = BTreeSet::from_iter(self.types.values().flatten().cloned());
+        if !types.is_empty() {
+            let types = Vec::from_iter(types);
+            spec.task.set_variable(RESOURCE_TYPES, types.join(","));
+            spec.task.constraints.get_or_insert_default().extend(types);
+        }
         let given_cpus = spec.task.cpus;
         let given_gpus = spec.task.resources.get("gpu").copied();
         let tasks = self.tasks.or(self.tasks_per_node);

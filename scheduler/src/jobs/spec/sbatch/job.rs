@@ -9,13 +9,13 @@ use std::path::Path;
 use dbos_operation::{Failure, Result, notify};
 use serde_json::json;
 
-use super::options::{ALIASES, Directive, FLAGS, VALUED};
-use super::{Allocation, Options, PREFIX, Syntax, apply, header, hostlist, pbs, values};
+use super::options::{ALIASES, FLAGS, VALUED};
+use super::{
+    Allocation, HARMLESS, Options, PREFIX, Syntax, apply, header, hostlist, is_listed, pbs, values,
+};
 use crate::jobs::slurm;
 use crate::jobs::spec::script::Script;
-use crate::jobs::spec::{
-    BYTES_MAX, JobSpec, Limits, Recipients, Steps, TaskSignal, directory, submission,
-};
+use crate::jobs::spec::{BYTES_MAX, JobSpec, Limits, Steps, directory, submission};
 use crate::runner::Account;
 
 /// The exit code of `sbatch` and `srun` for an option that they cannot read.
@@ -40,16 +40,10 @@ pub const SRUN: Syntax = Syntax {
     has_command: true,
 };
 
-/// `dbos job submit` reads these in the same way.
-const COMMON: &str = "job-name output error input open-mode chdir array begin time mem gpus gpus-per-node gres \
-    priority nice requeue no-requeue export hold ntasks-per-node ntasks-per-gpu cpus-per-task cpus-per-gpu \
-    gpus-per-task mem-per-cpu mem-per-gpu";
-/// These are read elsewhere, or affect only speed and accounting.
-const OTHERS: &str = "account acctg-freq contiguous cores-per-socket cpu-bind cpu-freq distribution exact exclusive \
-    extra extra-node-info get-user-env gpu-bind gpu-freq gres-flags hint ignore-pbs kill-on-bad-exit label mail-user mem-bind \
-    mincpus mpi network no-kill nodes ntasks ntasks-per-core ntasks-per-socket overcommit overlap oversubscribe parsable partition prefer \
-    preserve-env profile pty qos quiet quit-on-interrupt sockets-per-node spread-job switches test-only threads-per-core \
-    time-min tmp tres-bind unbuffered use-min-nodes verbose wait wait-all-nodes wckey whole wrap";
+/// The commands themselves read these.
+const OTHERS: &str = "distribution exact exclusive ignore-pbs kill-on-bad-exit label mincpus mpi no-kill \
+    nodes ntasks overcommit overlap parsable partition preserve-env pty quiet quit-on-interrupt \
+    test-only unbuffered wait whole wrap";
 const STRICT_VALUES: [&str; 8] = [
     "mem",
     "mem-per-cpu",
@@ -139,49 +133,24 @@ fn honour(
     pool: i32,
 ) -> Result<(), String> {
     match name {
-        "comment" => spec.controls.comment = Some(value.into()),
         "nodelist" => spec.controls.workers = hostlist::expand(value)?,
         "exclude" => spec.controls.exclude = hostlist::expand(value)?,
-        "signal" => {
-            let (flags, rest) = value.split_once(':').unwrap_or(("", value));
-            let to = if flags.contains(['B', 'b']) {
-                Recipients::First
-            } else {
-                Recipients::Steps
-            };
-            spec.controls.signal = Some(TaskSignal {
-                to,
-                ..TaskSignal::warning(rest)?
-            });
-        }
         "dependency" => values::dependencies(spec, value, &|number| {
             let (its_pool, job_id, index) = slurm::resolve(number);
             (its_pool == pool).then_some((job_id, index))
         })?,
-        "constraint" if !value.contains(['|', '[', '*', '(']) => {
-            spec.task.constraints =
-                Some(value.split_terminator(['&', ',']).map(Into::into).collect());
-        }
         "mail-type" if value.eq_ignore_ascii_case("none") => {}
         "mail-type" => {
             notify("warning: no mail is sent; `dbos job submit --notify` publishes to a topic")
         }
         "propagate" => drop(Limits::propagated(Some(value))?),
-        "kill-on-invalid-dep" if value == "yes" => {}
-        "clusters" if ["dbos", "all"].contains(&value) => {}
-        _ if COMMON.split(' ').any(|own| own == name) => {
-            let directive = Directive {
-                name: name.into(),
-                spelling: format!("--{name}"),
-                value: value.into(),
-            };
+        _ if is_listed(OTHERS, name) || is_listed(HARMLESS, name) => {}
+        _ => {
             let cwd = directory(None).map_err(|failure| failure.message)?;
-            apply(spec, allocation, &directive, Path::new(&cwd), &|text| {
-                notify(format!("warning: {text}"))
-            })?;
+            if !apply(spec, allocation, (name, value), Path::new(&cwd))? {
+                return Err("this scheduler cannot honour it".into());
+            }
         }
-        _ if OTHERS.split(' ').any(|own| own == name) => {}
-        _ => return Err("this scheduler cannot honour it".into()),
     }
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! Slurm's `#SBATCH` directives in a script.
 //!
-//! A directive is honoured, ignored with a warning, or refused. It is refused if ignoring it would
-//! destroy data or start work that Slurm would not start.
+//! A directive is honoured or refused. Only one that cannot change the job's result is ignored.
 
 mod allocation;
 mod command_line;
@@ -13,15 +12,26 @@ pub mod values;
 
 use std::path::Path;
 
-use super::JobSpec;
 use super::submission::with_user;
+use super::{JobSpec, Recipients, TaskSignal};
 use crate::jobs::variables::{APPEND, INPUT, OPEN_MODE, TRUNCATE};
 pub(super) use allocation::{Allocation, is_slurm_variable, unset_variables};
 pub use command_line::{Options, Syntax};
 pub use job::{BatchScript, MALFORMED, Partition, SBATCH, SRUN, job_of, unix_user};
-use options::{Directive, Word};
+use options::Word;
 
 const PREFIX: &str = "#SBATCH";
+/// These affect only speed, accounting and messages.
+const HARMLESS: &str = "account acctg-freq contiguous cores-per-socket cpu-bind cpu-freq extra \
+    extra-node-info get-user-env gpu-bind gpu-freq gres-flags hint mail-type mail-user mem-bind network \
+    ntasks-per-core ntasks-per-socket oversubscribe prefer profile qos sockets-per-node spread-job \
+    switches threads-per-core time-min tmp tres-bind use-min-nodes verbose wait-all-nodes wckey";
+/// These change nothing for a script that runs once, on one worker.
+const WITHOUT_EFFECT: &str = "distribution ignore-pbs no-kill parsable quiet";
+
+fn is_listed(list: &str, option: &str) -> bool {
+    list.split(' ').any(|name| name == option)
+}
 
 /// The lines before the first command.
 fn header(script: &str) -> impl Iterator<Item = &str> {
@@ -62,13 +72,24 @@ pub(super) fn parse(
         for word in options::split(rest).map_err(|problem| (number, problem))? {
             match word {
                 Word::Option(directive) => {
-                    let applied = apply(&mut spec, &mut allocation, &directive, cwd, &warn);
-                    applied.map_err(|problem| (number, format!("{directive}: {problem}")))?;
+                    let (name, value) = (directive.name.as_str(), directive.value.as_str());
+                    let refuse = |problem: &str| (number, format!("{directive}: {problem}"));
+                    let applied = apply(&mut spec, &mut allocation, (name, value), cwd);
+                    if applied.map_err(|problem| refuse(&problem))?
+                        || is_listed(WITHOUT_EFFECT, name)
+                    {
+                        continue;
+                    } else if !is_listed(HARMLESS, name) {
+                        return Err(refuse(refusal(name)));
+                    }
+                    let spelling = &directive.spelling;
+                    warn(&format!("#SBATCH {spelling} is not supported; ignored"));
                 }
-                Word::Stray(word) => warn(&format!(
-                    "\"{word}\" is neither an option nor its value; ignored. A value with spaces \
-                     needs quotes"
-                )),
+                Word::Stray(word) => {
+                    let problem =
+                        "is neither an option nor its value; a value with spaces needs quotes";
+                    return Err((number, format!("\"{word}\" {problem}")));
+                }
             }
         }
     }
@@ -78,17 +99,14 @@ pub(super) fn parse(
     Ok((spec, allocation))
 }
 
+/// Returns false for an option that it does not honour with this value.
 fn apply(
     spec: &mut JobSpec,
     allocation: &mut Allocation,
-    directive: &Directive,
+    (option, value): (&str, &str),
     cwd: &Path,
-    warn: &dyn Fn(&str),
-) -> Result<(), String> {
-    let (option, value) = (directive.name.as_str(), directive.value.as_str());
-    if let Some(reason) = refusal(option) {
-        return Err(reason.into());
-    }
+) -> Result<bool, String> {
+    allocation.require_types(option, value)?;
     match option {
         "job-name" | "output" | "error" | "input" | "chdir" if value.is_empty() => {
             return Err("expected a value".into());
@@ -112,10 +130,26 @@ fn apply(
             let gpus = values::gpus(value)?;
             spec.task.resources.insert("gpu".into(), gpus);
         }
-        "gres" => spec.task.resources.extend(values::resources(value, warn)?),
-        "constraint" if !value.contains(['|', '[', '*']) => {
-            spec.task.constraints = Some(value.split(['&', ',']).map(Into::into).collect());
+        "gres" => spec.task.resources.extend(values::resources(value)?),
+        "constraint" if !value.contains(['|', '[', '*', '(']) => {
+            let labels = value.split_terminator(['&', ',']);
+            spec.task.constraints = Some(labels.map(Into::into).collect());
         }
+        "comment" => spec.controls.comment = Some(value.into()),
+        "signal" => {
+            let (flags, rest) = value.split_once(':').unwrap_or(("", value));
+            let to = if flags.contains(['B', 'b']) {
+                Recipients::First
+            } else {
+                Recipients::Steps
+            };
+            spec.controls.signal = Some(TaskSignal {
+                to,
+                ..TaskSignal::warning(rest)?
+            });
+        }
+        "kill-on-invalid-dep" if value == "yes" => {}
+        "clusters" if ["dbos", "all"].contains(&value) => {}
         // Ignoring a dependency would run the job too early.
         "dependency" => values::dependencies(spec, value, &|id| Some((id, None)))?,
         "hold" => spec.controls.hold = true,
@@ -123,19 +157,23 @@ fn apply(
         "nice" => spec.priority = Some(-values::nice(value)?),
         "requeue" | "no-requeue" => spec.task.requeue = Some(option == "requeue"),
         "export" => values::export(spec, value)?,
-        _ => {
-            if !allocation.apply(option, value)? {
-                let spelling = &directive.spelling;
-                warn(&format!("#SBATCH {spelling} is not supported; ignored"));
-            }
-        }
+        _ => return allocation.apply(option, value),
     }
-    Ok(())
+    Ok(true)
 }
 
-/// Why an option that is not supported cannot be ignored either.
-fn refusal(option: &str) -> Option<&'static str> {
-    Some(match option {
+/// Why `dbos job submit` refuses an option, and what to do instead.
+fn refusal(option: &str) -> &'static str {
+    match option {
+        "nodes" => {
+            "this command runs a script on one worker; use `sbatch`, or remove this and pass --gang"
+        }
+        "partition" => {
+            "this command takes no partition; use `sbatch`, or remove this and pass --pool"
+        }
+        "exclude" | "exclusive" | "mincpus" | "nodelist" | "overcommit" | "propagate" => {
+            "only `sbatch` honours this; `dbos slurm env` provides that command"
+        }
         "test-only" | "help" | "usage" | "version" => {
             "Slurm runs no job with this option; remove it to run the job"
         }
@@ -149,8 +187,11 @@ fn refusal(option: &str) -> Option<&'static str> {
             "a job cannot choose its Unix user; remove this, and see `dbos job run-as`"
         }
         "hetjob" | "packjob" => "a job has one set of needs; use a graph (--file) for several",
-        _ => return None,
-    })
+        _ if is_listed(options::VALUED, option) || is_listed(options::FLAGS, option) => {
+            "this scheduler cannot honour it; remove it to run the job"
+        }
+        _ => "sbatch has no such option",
+    }
 }
 
 #[cfg(test)]
@@ -178,7 +219,7 @@ mod tests {
         assert_eq!(env["SLURM_CPUS_PER_TASK"], "2");
         let expected = json!({
             "name": "my job", "time_limit_s": 5400.0, "cpus": 4, "memory": 400 << 20,
-            "resources": {"gpu": 2}, "stdout": "out-%j.txt", "stderr": "out-%j.txt",
+            "constraints": ["gpu=a100"], "resources": {"gpu": 2}, "stdout": "out-%j.txt", "stderr": "out-%j.txt",
             "array": [[1, 9, 1]], "throttle": 3, "after": [4, 5],
         });
         assert_eq!(spec.to_json(), expected);
@@ -187,7 +228,21 @@ mod tests {
 
     #[test]
     fn a_bad_value_is_an_error_with_its_line() {
-        for directive in ["--mem=lots", "-t soon", "-d afterok:3_x", "-J 'open"] {
+        for directive in [
+            "--mem=lots",
+            "-t soon",
+            "-d afterok:3_x",
+            "-J 'open",
+            "--arry=1-3",
+            "-N 4",
+            "-p gpu",
+            "-Z",
+            "-C 'a|b'",
+            "--licenses=a",
+            "--exclusive",
+            "-J my job",
+            "--gres=gpu:a:1,gpu:b:1",
+        ] {
             let script = format!("#!/bin/sh\n#SBATCH {directive}\n");
             let (line, _) = parse(&script, Path::new("/"), |_, _| {}).unwrap_err();
             assert_eq!(line, 2, "{directive}");

@@ -58,11 +58,11 @@ pub fn begin(value: &str) -> Result<String, String> {
         _ => day.split(['/', '.']).collect(),
     };
     if fields.len() == 1 || !fields.iter().all(|field| is_number(field)) {
-        return times::future(&with_unit(value, "s"));
+        return times::future_local(&with_unit(value, "s"));
     }
     let example = "expected a date as MM/DD/YY or YYYY-MM-DD, or a delay such as now+3600";
     let date = american_date(&fields).ok_or(example)?;
-    times::future(format!("{date} {time}").trim_end())
+    times::future_local(format!("{date} {time}").trim_end())
 }
 
 /// Month, day and year. Without a year, the next such day.
@@ -91,31 +91,69 @@ pub fn gpus(value: &str) -> Result<u64, String> {
 }
 
 /// A list of `NAME[[:TYPE]:COUNT]`. The counts of one name add up.
-pub fn resources(value: &str, warn: &dyn Fn(&str)) -> Result<Vec<(String, u64)>, String> {
-    let example = "expected NAME[:TYPE][:COUNT], such as gpu:2, gpu:a100:2 or tmp:10G";
+pub fn resources(value: &str) -> Result<Vec<(String, u64)>, String> {
     let mut totals = BTreeMap::new();
+    for request in gres(value)? {
+        let total: &mut u64 = totals.entry(request.name.to_owned()).or_default();
+        *total = total.saturating_add(request.count);
+    }
+    Ok(totals.into_iter().collect())
+}
+
+/// An item of `--gres`.
+struct Request<'a> {
+    name: &'a str,
+    kind: Option<&'a str>,
+    count: u64,
+}
+
+fn gres(value: &str) -> Result<Vec<Request<'_>>, String> {
+    let example = "expected NAME[:TYPE][:COUNT], such as gpu:2, gpu:a100:2 or tmp:10G";
+    let mut requests = Vec::new();
     for part in value
         .split(',')
         .filter(|part| !part.eq_ignore_ascii_case("none"))
     {
         let part = part.trim_start_matches("gres/").trim_start_matches("gres:");
         let fields: Vec<&str> = part.split(':').collect();
-        let number = match fields[1..] {
-            [] => 1,
-            [kind] if amount(kind).is_none() && is_type(kind) => {
-                warn(&format!(
-                    "{part} asks for one {}; the type {kind} is ignored",
-                    fields[0]
-                ));
-                1
-            }
-            [number] | [_, number] => amount(number).ok_or(example)?,
+        let (kind, count) = match fields[1..] {
+            [] => (None, 1),
+            [kind] if amount(kind).is_none() && is_type(kind) => (Some(kind), 1),
+            [number] => (None, amount(number).ok_or(example)?),
+            [kind, number] => (Some(kind), amount(number).ok_or(example)?),
             _ => return Err(example.into()),
         };
-        let total: &mut u64 = totals.entry(fields[0].to_owned()).or_default();
-        *total = total.saturating_add(number);
+        let name = fields[0];
+        requests.push(Request { name, kind, count });
     }
-    Ok(totals.into_iter().collect())
+    Ok(requests)
+}
+
+/// The types that an option asks for, as the labels by which a worker offers them: `gpu=h100`.
+pub fn types(option: &str, value: &str) -> Result<Vec<String>, String> {
+    let typed: Vec<(&str, &str)> = match option {
+        "gres" => {
+            let requests = gres(value)?.into_iter().filter(|request| request.count > 0);
+            let pairs = requests.filter_map(|request| Some((request.name, request.kind?)));
+            pairs.collect()
+        }
+        "gpus" | "gpus-per-node" | "gpus-per-task" => {
+            let parts = value.split(',').filter_map(|part| part.rsplit_once(':'));
+            parts.map(|(kind, _)| ("gpu", kind)).collect()
+        }
+        _ => Vec::new(),
+    };
+    let mut by_name = BTreeMap::new();
+    for (name, kind) in typed {
+        if by_name
+            .insert(name, kind)
+            .is_some_and(|other| other != kind)
+        {
+            return Err(format!("a worker offers one type of {name}; ask for one"));
+        }
+    }
+    let labels = by_name.iter().map(|(name, kind)| format!("{name}={kind}"));
+    Ok(labels.collect())
 }
 
 /// A whole number, with K, M, G or T for a power of 1024.

@@ -36,7 +36,7 @@ enum Command {
         /// Begin at this snapshot [default: now]
         #[arg(long, value_name = "SNAPSHOT")]
         from: Option<String>,
-        /// Drop it after this time, at most 90d [default: 7d]
+        /// Drop it with its changes after this time, at most 90d [default: never]
         #[arg(long, value_name = "DURATION", value_parser = lifetime)]
         expires: Option<Duration>,
     },
@@ -44,6 +44,8 @@ enum Command {
     #[command(visible_alias = "ls")]
     List,
     /// Show the rows and files that a branch has changed, and what waits for its merge
+    ///
+    /// For the branch of a job with --review, it also lists the inputs that have changed since.
     Diff(diff::DiffArgs),
     /// Apply a branch to the trunk in one transaction, or list the conflicts and change nothing
     Merge(merge::MergeArgs),

@@ -51,17 +51,19 @@ pub async fn run(
         }
         Outcome::Unresolved(conflicts) => {
             print_conflicts(&conflicts, as_json);
-            Err(unresolved(branch))
+            Err(unresolved(&request))
         }
     }
 }
 
-fn unresolved(branch: &str) -> Failure {
+fn unresolved(request: &Request) -> Failure {
+    let branch = &request.branch;
+    let combine = if request.combine { "" } else { "--combine, " };
     Failure::new(format!(
         "branch {branch} conflicts with the trunk, so nothing was changed (DB013)"
     ))
     .hint(format!(
-        "pass --combine, --take-branch or --take-trunk, or edit the branch; \
+        "pass {combine}--take-branch or --take-trunk, or edit the branch; \
          SELECT * FROM dbos_branch.conflicts('{branch}') shows both sides"
     ))
 }

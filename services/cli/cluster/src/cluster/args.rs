@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use dbos_cluster::ClusterSpec;
 use dbos_cluster::up::UpOptions;
+use dbos_cluster::{ClusterSpec, choose_local};
 use dbos_operation::Result;
 
 use super::cert::CertCommand;
@@ -31,14 +31,19 @@ impl From<Durability> for kernel_api::Durability {
 /// Name of a local cluster.
 #[derive(Args, Clone, Debug)]
 pub struct Name {
-    /// Name of the cluster
-    #[arg(long, default_value = "default")]
-    pub name: String,
+    /// Name of the local cluster [default: $DBOS_CLUSTER_URL, or default]
+    #[arg(long)]
+    name: Option<String>,
 }
 
 impl Name {
+    /// The name from the flag, or else from the environment.
+    pub fn chosen(&self) -> Result<String> {
+        choose_local(self.name.clone())
+    }
+
     pub fn cluster(&self) -> Result<ClusterSpec> {
-        ClusterSpec::existing(&self.name)
+        ClusterSpec::existing(&self.chosen()?)
     }
 }
 
@@ -189,8 +194,10 @@ pub enum ClusterCommand {
     /// directories. If it is interrupted, run it again.
     Recover(super::recover::RecoverArgs),
     /// Roll back the tables and the schema of the cluster to an earlier time, in one transaction
+    ///
+    /// It keeps later revocations, owners, policies, ended shares, marks and opt-outs, and lists them.
     Rollback {
-        /// A time ('2026-01-31 12:00', UTC unless it has an offset), an age (90s or -90s), a
+        /// A time ('2026-01-31 12:00+01'), an age (90s or -90s), a
         /// commit timestamp in microseconds, or the name of a snapshot
         #[arg(long, allow_hyphen_values = true)]
         to: String,
@@ -198,11 +205,15 @@ pub enum ClusterCommand {
         /// schema is public, and the default database is dbos
         #[arg(long = "table", value_name = "[[DATABASE.]SCHEMA.]TABLE")]
         tables: Vec<String>,
+        /// Also give back the privileges, owners, policies and shares of that time, as after a
+        /// mistaken REVOKE
+        #[arg(long)]
+        restore_access: bool,
         /// Do not ask for confirmation; required when standard input is not a terminal
         #[arg(long)]
         yes: bool,
         /// Print one line of JSON: to, before (the timestamp that undoes the rollback), tables,
-        /// objects and restored_shares
+        /// objects and kept
         #[arg(long)]
         json: bool,
         #[command(flatten)]
@@ -221,21 +232,14 @@ pub enum ClusterCommand {
         json: bool,
     },
     /// Stop a cluster and delete its data
-    ///
-    /// The command asks for confirmation and reads one line per cluster from standard input, also
-    /// from a pipe or a file. Any answer other than y or yes keeps the cluster.
-    ///
-    /// With no input at all, the cluster is destroyed without confirmation. That is the case when
-    /// standard input is not a terminal and is empty (</dev/null), or is still silent 5 seconds
-    /// after the question was printed.
     Destroy {
         #[command(flatten)]
         name: Name,
-        /// Do not ask for confirmation, and do not read standard input
+        /// Do not ask for confirmation; required when standard input is not a terminal
         #[arg(long)]
         yes: bool,
         /// Destroy all of your local clusters
-        #[arg(long)]
+        #[arg(long, conflicts_with = "name")]
         all: bool,
     },
     /// Restart the workers that die; `dbos up` uses this internally
@@ -263,9 +267,8 @@ pub enum ClusterCommand {
 
 #[derive(Args, Clone, Debug)]
 pub struct UpArgs {
-    /// Name of the cluster
-    #[arg(long, default_value = "default")]
-    pub name: String,
+    #[command(flatten)]
+    pub name: Name,
     /// Number of nodes [default: 3]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=50))]
     pub nodes: Option<u16>,
@@ -317,9 +320,9 @@ pub struct UpArgs {
 }
 
 impl UpArgs {
-    pub(super) fn options(&self) -> UpOptions {
-        UpOptions {
-            name: self.name.clone(),
+    pub(super) fn options(&self) -> Result<UpOptions> {
+        Ok(UpOptions {
+            name: self.name.chosen()?,
             nodes: self.nodes,
             partitions: self.partitions,
             replicas: self.replicas,
@@ -331,7 +334,7 @@ impl UpArgs {
             secure: self.secure,
             allow_local_users: self.allow_local_users,
             ..UpOptions::default()
-        }
+        })
     }
 }
 

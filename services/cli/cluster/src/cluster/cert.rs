@@ -67,7 +67,7 @@ pub async fn run(command: CertCommand) -> Result<()> {
             json,
             name,
         } => {
-            let expires = rotate(&name.name, authority).await?;
+            let expires = rotate(&name.chosen()?, authority).await?;
             let expires = expires.map(|end| format_rfc3339_seconds(end).to_string());
             print_rotated(expires, authority, json);
         }

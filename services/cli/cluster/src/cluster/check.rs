@@ -93,7 +93,8 @@ impl fmt::Display for Totals {
 }
 
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T> {
-    serde_json::from_str(text)
+    dbos_text::json::parse(text)
+        .and_then(serde_json::from_value)
         .map_err(|error| Failure::new(format!("the node sent a malformed report: {error}")))
 }
 

@@ -89,7 +89,7 @@ pub struct JoinArgs {
 
 pub async fn init(args: InitArgs) -> Result<()> {
     let options = UpOptions {
-        name: args.token.name.name,
+        name: args.token.name.chosen()?,
         partitions: args.partitions,
         replicas: args.replicas,
         zones: args.zone.into_iter().collect(),
@@ -152,10 +152,11 @@ pub async fn invite(spec: &ClusterSpec, lifetime: Duration, json: bool) -> Resul
 
 pub async fn join(args: JoinArgs) -> Result<()> {
     // A wrong name fails before the user pastes a token.
-    check_name(&args.name.name)?;
+    let name = args.name.chosen()?;
+    check_name(&name)?;
     let token = read_token(args.token.as_deref())?;
     let options = JoinOptions {
-        name: args.name.name,
+        name,
         address: args.address,
         listen: args.listen,
         zone: args.zone,

@@ -3,7 +3,6 @@
 pub mod args;
 mod cert;
 pub(crate) mod check;
-mod confirm;
 mod machines;
 mod recover;
 mod repartition;
@@ -15,14 +14,14 @@ pub mod up;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::time::Duration;
 
+use cli_console::confirm;
 use cli_console::exit::written;
 use cli_console::output::{ColumnType, Rows, report};
-use dbos_cluster::{ClusterSpec, Lock, background, members, process, supervisor, system};
+use dbos_cluster::{ClusterSpec, Lock, absence, background, members, process, supervisor, system};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 
 use args::{ClusterCommand, LogSource, Name};
-use confirm::Confirmation;
 
 pub async fn run(
     command: ClusterCommand,
@@ -49,12 +48,13 @@ pub async fn run(
         ClusterCommand::Rollback {
             to,
             tables,
+            restore_access,
             yes,
             json,
             name,
-        } => rollback::run(&name.cluster()?, &to, &tables, yes, json).await,
+        } => rollback::run(&name.cluster()?, &to, &tables, restore_access, yes, json).await,
         ClusterCommand::Down(args) => up::down(&args).await,
-        ClusterCommand::Supervise { name, data } => supervisor::run(&name.name, &data).await,
+        ClusterCommand::Supervise { name, data } => supervisor::run(&name.chosen()?, &data).await,
         ClusterCommand::Worker { name, data, node } => {
             let spec = name.cluster()?;
             let totals = dbos_worker::run_in_background(&spec, &data, node).await?;
@@ -62,19 +62,18 @@ pub async fn run(
             Ok(())
         }
         ClusterCommand::List { name, json } => list(name.as_deref(), json),
-        ClusterCommand::Destroy { name, yes, all } => match all {
-            true => destroy_all(yes).await,
-            false => destroy_asking(&name.name, &mut Confirmation::new(yes)).await,
-        },
+        ClusterCommand::Destroy { yes, all, .. } if all => destroy_all(yes).await,
+        ClusterCommand::Destroy { name, yes, .. } => destroy(&name.chosen()?, yes).await,
     }
 }
 
 async fn add(name: &Name, node: Option<u16>, zone: Option<String>) -> Result<()> {
-    let (mut spec, _lock) = ClusterSpec::locked(&name.name).await?;
+    let (mut spec, _lock) = ClusterSpec::locked(&name.chosen()?).await?;
     match (&spec.machine, node) {
         (None, _) => {
             let node = node.unwrap_or_else(|| spec.next_id());
-            members::add(&mut spec, node, zone).await?;
+            let watched = spec.clone();
+            absence::explain(&watched, None, members::add(&mut spec, node, zone)).await?;
             println!("node {node} is added: {}", spec.short_url(node));
             Ok(())
         }
@@ -89,25 +88,26 @@ async fn add(name: &Name, node: Option<u16>, zone: Option<String>) -> Result<()>
 }
 
 async fn remove(name: &Name, node: u16) -> Result<()> {
-    let (spec, _lock) = ClusterSpec::locked(&name.name).await?;
+    let (spec, _lock) = ClusterSpec::locked(&name.chosen()?).await?;
     if spec.machine.is_some() {
-        return machines::remove(&spec, node).await;
+        return absence::explain(&spec, Some(node), machines::remove(&spec, node)).await;
     }
-    members::remove(spec, node).await?;
+    absence::explain(&spec, Some(node), members::remove(spec.clone(), node)).await?;
     println!("node {node} is removed");
     Ok(())
 }
 
 async fn replace(name: &Name, node: u16, as_json: bool) -> Result<()> {
-    let (spec, _lock) = ClusterSpec::locked(&name.name).await?;
+    let (spec, _lock) = ClusterSpec::locked(&name.chosen()?).await?;
     if spec.machine.is_some() {
         let flag = spec.name_flag();
         return Err(Failure::usage("on several machines, a new node joins by itself").hint(format!(
             "`dbos cluster add{flag}` prints the command for a new or emptied machine. Then run \
-             `dbos cluster remove {node}{flag}`"
+             `dbos cluster rm {node}{flag}`"
         )));
     }
-    let successor = members::replace(spec, node).await?;
+    let replaced = members::replace(spec.clone(), node);
+    let successor = absence::explain(&spec, Some(node), replaced).await?;
     let text = match successor {
         Some(successor) => format!("node {successor} has replaced node {node}"),
         None => format!("node {node} is removed"),
@@ -224,9 +224,8 @@ async fn destroy_all(yes: bool) -> Result<()> {
         println!("nothing to destroy");
     }
     let mut result: Result<()> = Ok(());
-    let mut confirmation = Confirmation::new(yes);
     for (name, _) in clusters {
-        if let Err(failure) = destroy_asking(&name, &mut confirmation).await
+        if let Err(failure) = destroy(&name, yes).await
             && let Err(earlier) = std::mem::replace(&mut result, Err(failure))
         {
             earlier.report();
@@ -235,25 +234,22 @@ async fn destroy_all(yes: bool) -> Result<()> {
     result
 }
 
-async fn destroy_asking(name: &str, confirmation: &mut Confirmation) -> Result<()> {
+async fn destroy(name: &str, yes: bool) -> Result<()> {
     let Some(spec) = to_destroy(name)? else {
-        println!("nothing to destroy");
+        println!("nothing to destroy: there is no cluster {name}");
         return Ok(());
     };
-    let what = format!(
-        "cluster {name} and its data in {}",
-        escape::path(&spec.data)
-    );
-    if !confirmation.ask(&format!("destroy {what}?"))? {
-        println!("cluster {name} kept");
-        return Ok(());
+    let data = escape::path(&spec.data);
+    if !yes {
+        let action = format!("destroy it and its data in {data}");
+        confirm(&spec.target(), &action)?;
     }
     let _lock = Lock::take(name).await?;
     // It may have got nodes meanwhile, or be gone.
     if let Some(spec) = to_destroy(name)? {
         system::destroy(&spec)?;
     }
-    println!("{what} destroyed");
+    println!("cluster {name} and its data in {data} destroyed");
     Ok(())
 }
 

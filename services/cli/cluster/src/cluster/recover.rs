@@ -1,10 +1,8 @@
 //! `dbos cluster recover`.
 
-use std::io::IsTerminal;
-
 use clap::Args;
+use cli_console::confirm;
 use cli_console::exit::tell;
-use cli_console::output::confirmed;
 use dbos_cluster::recover::{Plan, Replicas, recover};
 use dbos_operation::{Failure, Result};
 use dbos_text::{escape, times};
@@ -13,7 +11,7 @@ use super::args::Name;
 
 #[derive(Args)]
 pub struct RecoverArgs {
-    /// Accept the loss without a question
+    /// Accept the loss without a question; required when standard input is not a terminal
     #[arg(long)]
     pub yes: bool,
     /// Print one line of JSON: node, removed, partitions and originals
@@ -24,20 +22,25 @@ pub struct RecoverArgs {
 }
 
 pub async fn run(args: &RecoverArgs, replicas: &dyn Replicas) -> Result<()> {
-    let flag = args.name.cluster()?.name_flag();
-
-    let confirm = |plan: &Plan| confirm(plan, args.yes);
-    let Some(plan) = recover(&args.name.name, replicas, confirm).await? else {
-        tell("nothing was changed");
-        return Ok(());
+    let spec = args.name.cluster()?;
+    let flag = spec.name_flag();
+    let accept = |plan: &Plan| {
+        print_losses(plan);
+        if args.yes {
+            return Ok(());
+        }
+        let node = plan.node;
+        let action = format!("accept these losses, and go on with node {node} alone for good");
+        confirm(&spec.target(), &action)
     };
+    let plan = recover(&spec.name, replicas, accept).await?;
     if args.json {
         println!("{}", serde_json::to_string(&plan).map_err(Failure::new)?);
         return Ok(());
     }
     println!(
-        "the cluster runs on node {}, with one copy of the data",
-        plan.node
+        "cluster {} runs on node {}, with one copy of the data",
+        spec.name, plan.node
     );
     println!(
         "the original directories are in {}",
@@ -47,7 +50,7 @@ pub async fn run(args: &RecoverArgs, replicas: &dyn Replicas) -> Result<()> {
     Ok(())
 }
 
-fn confirm(plan: &Plan, yes: bool) -> Result<bool> {
+fn print_losses(plan: &Plan) {
     for part in &plan.partitions {
         let name = part.partition.map_or("system group".into(), |number| {
             format!("partition {number}")
@@ -57,16 +60,4 @@ fn confirm(plan: &Plan, yes: bool) -> Result<bool> {
             "{name}: loses any commit after {time}; {keys} keys are undone"
         ));
     }
-    if yes {
-        return Ok(true);
-    }
-    if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage(
-            "a recovery can lose acknowledged commits: pass --yes to confirm",
-        ));
-    }
-    confirmed(&format!(
-        "continue with node {} alone? The other nodes can never rejoin.",
-        plan.node
-    ))
 }

@@ -1,12 +1,10 @@
 //! `dbos cluster rollback`.
 
-use std::io::IsTerminal;
-
-use cli_console::exit::tell;
-use cli_console::output::{ColumnType, Rows, confirmed};
+use cli_console::confirm;
+use cli_console::output::{ColumnType, Rows};
 use dbos_cluster::ClusterSpec;
 use dbos_cluster::members::any_running;
-use dbos_cluster::rollback::{RolledBack, Share, roll_back};
+use dbos_cluster::rollback::{RolledBack, roll_back};
 use dbos_operation::{Failure, Result};
 use dbos_text::{escape, times};
 use kernel_api::admin::{RestoredTable, RollbackProgress};
@@ -16,43 +14,27 @@ pub async fn run(
     spec: &ClusterSpec,
     to: &str,
     tables: &[String],
+    restore_access: bool,
     yes: bool,
     json: bool,
 ) -> Result<()> {
     // A stopped cluster fails before the question.
     any_running(spec)?;
-    let to = &times::past_utc(to);
-    if !yes && !wanted(spec, to, tables)? {
-        println!("nothing was changed");
-        return Ok(());
+    let to = &times::past_utc(to).map_err(Failure::usage)?;
+    if !yes {
+        let what = described(tables);
+        let action = format!("block all clients, and roll back {what} to {to}");
+        confirm(&spec.target(), &action)?;
     }
-    let RolledBack {
-        progress,
-        shares,
-        erasures,
-    } = roll_back(spec, to, tables).await?;
-    print(spec, &progress, tables, shares.as_deref().ok(), json)?;
-    warn_of_shares(&shares);
+    let RolledBack { progress, erasures } = roll_back(spec, to, tables, restore_access).await?;
+    print(spec, &progress, tables, json)?;
     erasures
-}
-
-fn wanted(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<bool> {
-    let what = described(tables);
-    if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage(format!(
-            "rollback changes {what} of the cluster: pass --yes to confirm"
-        )));
-    }
-    confirmed(&format!(
-        "roll back {what} of cluster {} to {to}? All clients are blocked until it finishes.",
-        spec.name
-    ))
 }
 
 fn described(tables: &[String]) -> String {
     match tables {
         [] => "all tables".to_owned(),
-        _ => format!("the chosen tables ({})", tables.join(", ")),
+        _ => format!("the chosen tables ({})", escape::line(&tables.join(", "))),
     }
 }
 
@@ -69,7 +51,6 @@ fn print(
     spec: &ClusterSpec,
     progress: &RollbackProgress,
     chosen: &[String],
-    shares: Option<&[Share]>,
     json: bool,
 ) -> Result<()> {
     let before = progress.before.unwrap_or_default();
@@ -82,7 +63,7 @@ fn print(
                 "before": before,
                 "tables": tables,
                 "objects": progress.objects,
-                "restored_shares": shares,
+                "kept": progress.kept,
             })
         );
         return Ok(());
@@ -98,46 +79,25 @@ fn print(
     let columns = ["table", "restored", "removed"].map(|name| (name, ColumnType::Text));
     let rows = Rows::new(&columns, progress.tables.iter().map(row).collect());
     rows.print(false)?;
-    if !progress.objects.is_empty() {
-        let columns = ["kind", "name", "change"].map(|name| (name, ColumnType::Text));
-        let objects = progress.objects.iter().cloned();
+    for (objects, heading) in [(&progress.objects, "change"), (&progress.kept, "kept")] {
+        if objects.is_empty() {
+            continue;
+        }
+        let columns = ["kind", "name", heading].map(|name| (name, ColumnType::Text));
+        let objects = objects.iter().cloned();
         let rows = objects.map(|o| vec![cell(o.kind), cell(o.name), cell(o.change)]);
         Rows::new(&columns, rows.collect()).print(false)?;
+    }
+    if !progress.kept.is_empty() {
+        println!("with --restore-access, privileges, owners, policies and shares go back too");
     }
     let (what, time) = (described(chosen), times::shown_stamp(progress.to));
     println!("{what} are as they were at {} ({time})", progress.to);
     let options: String = chosen.iter().map(|table| table_option(table)).collect();
     println!(
-        "to undo this: dbos cluster rollback --name {} --yes --to {before}{options}",
-        spec.name
+        "to undo this: dbos cluster rollback --name {} --yes --to {before}{}",
+        spec.name,
+        escape::line(&options)
     );
     Ok(())
-}
-
-fn warn_of_shares(found: &Result<Vec<Share>>) {
-    let shares = match found {
-        Ok(shares) => shares,
-        Err(failure) => {
-            return tell(format!(
-                "warning: revoked shares may have returned, and they cannot be listed: {}",
-                failure.message
-            ));
-        }
-    };
-    for share in shares {
-        let object = match share.kind.as_str() {
-            "files" => format!("the files of {}", share.name),
-            kind => format!("{kind} {}", share.name),
-        };
-        tell(escape::line(&format!(
-            "warning: role {} has the right `{}` to {object} again",
-            share.role, share.privilege
-        )));
-    }
-    if !shares.is_empty() {
-        tell(
-            "hint: revoke a share with `dbos fs unshare`, `dbos queue unshare`, \
-             `dbos topic unshare` or `dbos job unshare`",
-        );
-    }
 }

@@ -70,7 +70,7 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
         if *name == WARNINGS {
             warnings(rows).for_each(|text| println!("warning: {}", escape::line(text)));
         } else if *name == "problems" {
-            crate::problems::print(rows);
+            crate::problems::print(rows, &spec.name_flag());
         } else {
             println!("dbos.{name}\n{}", rows.table());
         }

@@ -14,7 +14,7 @@ use crate::install;
 /// `dbos up`.
 pub async fn everything(args: &UpArgs, with_dashboard: bool) -> Result<()> {
     let start = async {
-        let system = system::up(&args.options(), with_dashboard).await?;
+        let system = system::up(&args.options()?, with_dashboard).await?;
         if args.json {
             print_json(&system);
         } else {
@@ -28,7 +28,7 @@ pub async fn everything(args: &UpArgs, with_dashboard: bool) -> Result<()> {
 /// `dbos cluster up`.
 pub async fn nodes(args: &UpArgs) -> Result<()> {
     let start = async {
-        let started = up(&args.options()).await?;
+        let started = up(&args.options()?).await?;
         if args.json {
             println!("{}", started_json(&started));
         } else {
@@ -46,14 +46,14 @@ async fn run(args: &UpArgs, start: impl Future<Output = Result<()>>) -> Result<(
     if !args.foreground {
         return start.await;
     }
-    if let Some(stopped) = foreground::run(&args.name, start).await? {
+    if let Some(stopped) = foreground::run(&args.name.chosen()?, start).await? {
         print_stopped(&stopped);
     }
     Ok(())
 }
 
 pub async fn down(args: &DownArgs) -> Result<()> {
-    let stopped = system::down(&args.name.name).await?;
+    let stopped = system::down(&args.name.chosen()?).await?;
     if args.json {
         let report = json!({
             "name": stopped.spec.name,

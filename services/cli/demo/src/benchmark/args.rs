@@ -31,9 +31,9 @@ pub struct BenchArgs {
     /// What to measure
     #[arg(value_enum)]
     pub kind: BenchKind,
-    /// Name of the local cluster
-    #[arg(long, default_value = "default", conflicts_with = "target")]
-    pub name: String,
+    /// Name of the local cluster [default: $DBOS_CLUSTER_URL, or default]
+    #[arg(long, conflicts_with = "target")]
+    pub name: Option<String>,
     /// Measure another system instead of a local cluster; --help lists them
     ///
     /// For every benchmark: a postgres:// URL, or local-postgres for a temporary PostgreSQL server.

@@ -26,7 +26,10 @@ const STEPS: u32 = 5_000;
 /// To each node, unless said otherwise.
 const CONNECTIONS: u32 = 4;
 
-pub async fn run(args: BenchArgs) -> Result<()> {
+pub async fn run(mut args: BenchArgs) -> Result<()> {
+    let chosen = dbos_cluster::Target::choose(args.name, args.target)?;
+    args.name = chosen.local_name().map(str::to_owned);
+    args.target = chosen.url;
     if let Some(trace) = &args.replay.trace {
         return trace::run(&args, trace).await;
     }
@@ -123,7 +126,7 @@ fn failed(args: &BenchArgs, error: &anyhow::Error) -> Failure {
     match error.downcast_ref::<dbos_client::Error>() {
         Some(error) if error.class() == Class::Environment => {
             let target = dbos_cluster::Target {
-                name: Some(args.name.clone()),
+                name: args.name.clone(),
                 url: args.target.clone(),
             };
             target.unanswered(failure)
@@ -377,7 +380,13 @@ pub fn is_database(target: &str) -> bool {
 pub fn target(args: &BenchArgs) -> Result<Target> {
     match args.target.as_deref() {
         Some(name) => named(name),
-        None => Ok(of_cluster(&ClusterSpec::existing(&args.name)?)),
+        None => {
+            let name = args.name.as_deref().unwrap_or_default();
+            let spec = ClusterSpec::existing(name)?;
+            // This fails if another program has taken the cluster's ports.
+            dbos_operation::Servers::urls(&spec.target())?;
+            Ok(of_cluster(&spec))
+        }
     }
 }
 

@@ -28,7 +28,7 @@ pub async fn make_in_branch(spec: &ClusterSpec, sql: &Client) -> Result<()> {
             .output()
             .await?;
         if !ended.status.success() {
-            return Err(Failure::new(String::from_utf8_lossy(&ended.stderr)));
+            return Err(Failure::new(String::from_utf8_lossy(&ended.stderr)).in_lines());
         }
         print!("{}", String::from_utf8_lossy(&ended.stdout));
     }

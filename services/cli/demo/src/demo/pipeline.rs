@@ -131,7 +131,7 @@ impl Pipeline {
     pub async fn one_row(&self, sql: &str) -> Result<tokio_postgres::Row> {
         let rows = self.client.read_all(sql, &[&self.job_id]).await?;
         let first = rows.into_iter().next();
-        first.ok_or_else(|| Failure::new(format!("this query returned no row:\n{sql}")))
+        first.ok_or_else(|| Failure::new(format!("this query returned no row:\n{sql}")).in_lines())
     }
 }
 

@@ -107,17 +107,17 @@ pub struct BatchArgs {
     #[arg(long, value_name = "N")]
     pub shard: Option<i32>,
     /// Commit each task's files, rows, messages and jobs together with its success, or not at all.
-    /// It implies --sandbox, as the next three options do
+    /// A task runs again if something that it has read has changed meanwhile. It implies --sandbox,
+    /// as the next four options do
     #[arg(long)]
     pub atomic: bool,
     /// As --atomic, but leave each task's changes in a branch for `dbos branch diff` and `merge`
     #[arg(long)]
     pub review: bool,
-    /// As --atomic, and run a task again if something that it has read has changed meanwhile
-    #[arg(long)]
-    pub serializable: bool,
+    #[command(flatten)]
+    pub isolation: cli_console::IsolationArgs,
     /// Run in this branch
-    #[arg(long, conflicts_with_all = ["atomic", "review", "serializable"])]
+    #[arg(long, conflicts_with_all = ["atomic", "review", "isolation", "serializable"])]
     pub branch: Option<String>,
     #[command(flatten)]
     pub task: TaskArgs,
@@ -125,8 +125,7 @@ pub struct BatchArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct SubmitArgs {
-    /// Start no earlier than this, such as 22:30, '2030-01-31 08:00' or +10m. A time without an
-    /// offset is local
+    /// Start no earlier than this, such as 22:30+01, 2030-01-31T08:00Z or +10m
     #[arg(long, value_name = "TIME", value_parser = times::future)]
     pub at: Option<String>,
     /// Start after these jobs have succeeded; if one does not, this job is aborted
@@ -146,11 +145,8 @@ pub struct SubmitArgs {
 pub struct RunArgs {
     /// Connect the command to this standard input and output, or to this terminal. Nothing is stored
     #[arg(short = 'i', long, conflicts_with_all = ["array", "gang", "file", "input", "output", "error",
-          "stdin", "retries", "atomic", "review", "serializable", "json"])]
+          "stdin", "retries", "atomic", "review", "isolation", "serializable", "json"])]
     pub interactive: bool,
-    /// Exit with 0 even if a pipe or file has received truncated output, or that of several attempts
-    #[arg(long)]
-    pub allow_inexact_output: bool,
     #[command(flatten)]
     pub style: OutputArgs,
     #[command(flatten)]
@@ -167,6 +163,9 @@ pub struct OutputArgs {
     /// Do not escape control characters on a terminal; pipes and files always get exact bytes
     #[arg(long)]
     pub raw: bool,
+    /// Exit with 0 even if a pipe or file has received truncated output, or that of several attempts
+    #[arg(long)]
+    pub allow_inexact_output: bool,
 }
 
 #[derive(Subcommand)]
@@ -174,7 +173,7 @@ pub enum JobCommand {
     /// Submit a job and print its id
     ///
     /// The job runs in the current directory and environment. The #SBATCH lines of a script are
-    /// honoured; options on the command line override them. Such a script is stored, so later edits
+    /// honoured or refused; options on the command line override them. Such a script is stored, so later edits
     /// do not change the job. Any other script runs from where it is.
     Submit(Box<SubmitArgs>),
     /// List jobs, newest first
@@ -252,7 +251,7 @@ pub enum JobCommand {
         /// The job's id
         id: i64,
     },
-    /// Let another role read a job's command, environment and output
+    /// Let another role read a job's command and output, but not its variables
     Share {
         /// The job's id
         id: i64,
@@ -434,9 +433,9 @@ pub enum CronCommand {
         /// Minute, hour, day, month and weekday, such as '30 2 * * mon-fri', or @hourly, @daily,
         /// @weekly, @monthly, @yearly. A sixth field in front gives the second
         spec: String,
-        /// The time zone of the line, such as Europe/Berlin
-        #[arg(long, aliases = ["timezone", "tz"], value_name = "ZONE", default_value = "UTC")]
-        time_zone: String,
+        /// The time zone of the line, such as Europe/Berlin [default: the local zone]
+        #[arg(long, aliases = ["timezone", "tz"], value_name = "ZONE")]
+        time_zone: Option<String>,
         /// What a due time does while the last job has not ended [default: allow]
         #[arg(long, value_parser = ["allow", "skip", "queue", "replace"])]
         overlap: Option<String>,

@@ -1,9 +1,10 @@
 //! `dbos cron`.
 
+use chrono::{Local, TimeDelta};
 use cli_console::output::report;
 use cli_console::table;
 use dbos_client::Params;
-use dbos_operation::Result;
+use dbos_operation::{Failure, Result};
 use scheduler::jobs::Jobs;
 use serde_json::json;
 
@@ -26,6 +27,7 @@ pub async fn run(command: CronCommand, args: &PoolArgs) -> Result<()> {
             missed,
             job,
         } => {
+            let time_zone = time_zone.map_or_else(local_zone, Ok)?;
             let mut job = job.submission()?.read_for_schedule()?;
             job.fit(jobs).await?;
             let sql = "SELECT sched.add_schedule($1, $2, $3, $4, $5::text::jsonb)";
@@ -71,6 +73,27 @@ pub async fn run(command: CronCommand, args: &PoolArgs) -> Result<()> {
         report(args.json, row, text);
     }
     Ok(())
+}
+
+/// The name of the local time zone: that in `TZ`, or else the system's.
+fn local_zone() -> Result<String> {
+    let variable = std::env::var("TZ").ok();
+    let zone = variable.or_else(|| iana_time_zone::get_timezone().ok());
+    let zone = zone.unwrap_or_default();
+    let name = zone.rsplit("zoneinfo/").next().unwrap_or_default();
+    let name = name.trim_start_matches(':');
+    // The other forms are a file, or a rule such as CET-1CEST,M3.5.0,M10.5.0/3.
+    if name.contains('/') && !name.starts_with('/') && !name.contains(',') && name != "Etc/UTC" {
+        return Ok(name.to_owned());
+    }
+    let mut year = (0..12).map(|month| Local::now() + TimeDelta::days(30 * month));
+    if year.all(|time| time.offset().local_minus_utc() == 0) {
+        return Ok("UTC".to_owned());
+    }
+    Err(
+        Failure::usage("the local time zone has no name that a schedule could store")
+            .hint("pass --time-zone with a name such as Europe/Berlin, or UTC"),
+    )
 }
 
 async fn pause(jobs: &Jobs, name: String, paused: bool) -> Result<String> {

@@ -1,8 +1,13 @@
 //! Tracks whether the printed standard output is what one run of each task has written.
 
 use std::collections::HashMap;
+use std::os::fd::AsFd;
 
+use dbos_operation::{Failure, Result};
+use rustix::fs::FileType;
 use scheduler::jobs::Chunk;
+
+use super::args::OutputArgs;
 
 /// How a worker's notice about lost standard output starts.
 const TRUNCATED: &[u8] = b"output truncated";
@@ -45,4 +50,35 @@ impl Integrity {
         }
         self.is_repeated |= task.oldest_printed < task.newest;
     }
+
+    /// Fails if a pipe or a file has not received what one run of each task has written. With
+    /// `may_repeat`, only missing output counts, as for lines of JSON, which name their attempt.
+    pub fn check(&self, job_id: i64, style: OutputArgs, may_repeat: bool) -> Result<()> {
+        if style.allow_inexact_output || is_device(std::io::stdout()) {
+            return Ok(());
+        }
+        let (problem, hint) = if self.is_cut {
+            (
+                "was truncated",
+                "submit it with --output FILE to get all of it".to_owned(),
+            )
+        } else if self.is_repeated && !may_repeat {
+            (
+                "also has the output of an earlier attempt",
+                format!("`dbos job logs {job_id} --attempt N` prints one attempt"),
+            )
+        } else {
+            return Ok(());
+        };
+        let failure = Failure::new(format!("the standard output of job {job_id} {problem}"));
+        Err(failure.hint(format!(
+            "{hint}; --allow-inexact-output accepts it as it is"
+        )))
+    }
+}
+
+/// True for a terminal and for /dev/null, whose data no program takes for a result.
+pub fn is_device(stream: impl AsFd) -> bool {
+    let status = rustix::fs::fstat(stream);
+    status.is_ok_and(|status| FileType::from_raw_mode(status.st_mode) == FileType::CharacterDevice)
 }

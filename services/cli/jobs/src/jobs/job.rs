@@ -61,7 +61,8 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
                 false => reader.drain(jobs, &mut printer).await?,
             }
             reader.finish(&mut printer)?;
-            printer.finish()
+            printer.finish()?;
+            reader.integrity.check(id, style, json || grep.is_some())
         }
         JobCommand::Wait { ids, timeout } => wait(jobs, &ids, timeout, json).await,
         JobCommand::Control(command) => super::controls::run(jobs, command, json).await,

@@ -83,8 +83,12 @@ impl Reader {
         let read = || jobs.read_output(self.job_id, self.task, self.position, Duration::ZERO);
         let chunks = patiently(read).await?;
         let next = chunks.first().map_or(0, |chunk| chunk.position);
-        // With a task chosen, the other tasks' chunks leave gaps too.
-        if next > self.position + 1 && (self.task.is_none() || self.position == 0) {
+        // With a task chosen, the other tasks' chunks leave gaps too, and all of its own may be gone.
+        let may_lack_start = self.position == 0 && next != 1 && !self.integrity.is_cut;
+        if self
+            .task
+            .map_or(next > self.position + 1, |_| may_lack_start)
+        {
             self.report_dropped(jobs).await?;
         }
         for chunk in &chunks {
@@ -115,9 +119,9 @@ impl Reader {
     }
 
     /// Prints the matching lines that still wait for their ends.
-    pub fn finish(mut self, printer: &mut Printer) -> Result<()> {
+    pub fn finish(&mut self, printer: &mut Printer) -> Result<()> {
         let lines = self.grep.take().map(Grep::finish).unwrap_or_default();
-        lines.iter().try_for_each(|line| printer.print(&self, line))
+        lines.iter().try_for_each(|line| printer.print(self, line))
     }
 
     fn label(&self, task_index: i64) -> String {

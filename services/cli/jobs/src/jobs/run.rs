@@ -1,16 +1,14 @@
 //! `dbos run`: submits a job, prints its output, and exits with its code.
 
-use std::os::fd::AsFd;
 use std::time::Duration;
 
 use cli_console::exit::tell;
 use dbos_operation::{Failure, Interrupts, Result};
-use rustix::fs::FileType;
 use scheduler::jobs::Jobs;
 use serde_json::json;
 
 use super::args::RunArgs;
-use super::integrity::Integrity;
+use super::integrity::is_device;
 use super::job::{outcome, patiently, submit};
 use super::logs::{Printer, Reader};
 use super::{connect, failure};
@@ -71,16 +69,9 @@ pub async fn run(args: RunArgs) -> Result<()> {
         println!("{result}");
     }
     match outcome.exit_code {
-        0 if args.allow_inexact_output || is_device(std::io::stdout()) => Ok(()),
-        0 => check_output(&reader.integrity, job_id, args.pool.json),
+        0 => reader.integrity.check(job_id, args.style, args.pool.json),
         code => Err(Failure::with_code(code, outcome.message)),
     }
-}
-
-/// True for a terminal and for /dev/null, whose data no program takes for a result.
-fn is_device(stream: impl AsFd) -> bool {
-    let status = rustix::fs::fstat(stream);
-    status.is_ok_and(|status| FileType::from_raw_mode(status.st_mode) == FileType::CharacterDevice)
 }
 
 /// Returns true if it has warned. It reads nothing, because the input may belong to a loop around
@@ -94,21 +85,6 @@ fn warn_of_input() -> bool {
         );
     }
     has_data
-}
-
-/// Fails if the reader of standard output has not received what one run of the command has written.
-/// Lines of JSON name their attempt, so they may repeat.
-fn check_output(integrity: &Integrity, job_id: i64, as_json: bool) -> Result<()> {
-    let problem = if integrity.is_cut {
-        "its output was truncated"
-    } else if integrity.is_repeated && !as_json {
-        "standard output also has the output of an earlier attempt"
-    } else {
-        return Ok(());
-    };
-    Err(Failure::new(format!("job {job_id} succeeded, but {problem}")).hint(
-        "--output FILE writes the whole output of the last attempt; --allow-inexact-output accepts it as it is",
-    ))
 }
 
 /// Never returns.

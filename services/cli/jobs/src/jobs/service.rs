@@ -19,7 +19,7 @@ use super::{connect, failure};
 
 const POLL: Duration = Duration::from_millis(200);
 const SERVICES: &str = "SELECT s.*, x.scale_by, x.scale_error, x.placement_error, x.reverted_from \
-    FROM sched.services($1) s JOIN sched.service x ON x.pool = $1 AND x.name = s.name";
+    FROM sched.services($1) s LEFT JOIN sched.service x ON x.pool = $1 AND x.name = s.name";
 const REPLICAS: &str = "SELECT * FROM sched.service_replicas($1, $2)";
 const VERSIONS: &str = "SELECT * FROM sched.service_versions($1, $2)";
 const REPLACE_IN_PLACE: &str = "an update starts a new replica before it stops an old one; \
@@ -38,8 +38,9 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
                     .unwrap_or(options.scale.rule().is_none().into()),
             );
             let sql = "SELECT sched.create_service($1, $2, $3, $4::text::jsonb)";
-            let spec = options.spec(true)?;
+            let mut spec = options.spec(true)?;
             spec.job.tell_of_rules(jobs).await;
+            spec.job.omit_password(jobs).await?;
             let spec = spec.to_json().to_string();
             execute(jobs, sql, &[&name.service, &replicas, &spec]).await?;
             (name, "created")
@@ -85,7 +86,14 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
             follow,
             raw,
         } => {
-            let printer = Printer::new(OutputArgs { label: true, raw }, args.json);
+            let printer = Printer::new(
+                OutputArgs {
+                    label: true,
+                    raw,
+                    ..OutputArgs::default()
+                },
+                args.json,
+            );
             return logs(jobs, &service, follow, printer).await;
         }
     };

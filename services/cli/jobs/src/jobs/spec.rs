@@ -57,12 +57,11 @@ impl BatchArgs {
         options.task.stderr = self.error.as_deref().map(with_user);
         options.task.time_limit = self.time_limit;
         options.task.retries = self.retries;
+        options.task.isolation_level = self.isolation.level();
+        let is_atomic = self.atomic || options.task.isolation_level.is_some();
         options.task.isolation = (self.branch.clone().map(Isolation::Branch))
             .or(self.review.then_some(Isolation::Review))
-            .or(self.atomic.then_some(Isolation::Atomic));
-        if self.serializable {
-            options.task.make_serializable();
-        }
+            .or(is_atomic.then_some(Isolation::Atomic));
         if options.task.isolation.is_some() {
             options.task.sandbox.get_or_insert_default();
         }

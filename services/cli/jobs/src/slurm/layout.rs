@@ -136,6 +136,19 @@ impl Allocation {
             .map(|count| count as usize))
     }
 
+    /// A step has no other type of a resource than the one that its job has asked for.
+    fn check_types(&self, options: &Options) -> Result<(), String> {
+        let of_job = self.get(variables::RESOURCE_TYPES).unwrap_or_default();
+        for option in options.values.keys() {
+            for label in values::types(option, options.get(option).unwrap_or_default())? {
+                if !of_job.split(',').any(|granted| granted == label) {
+                    return Err(format!("the job has not asked for the type {label}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn need(&self, options: &Options, tasks: usize, nodes: usize) -> Result<Need, String> {
         let number = |text: &str| text.parse::<u16>().ok().map(usize::from);
         let given = options
@@ -150,7 +163,8 @@ impl Allocation {
         if options.has("overcommit") || self.get("SLURM_OVERCOMMIT").is_some() {
             cpus = cpus.min(self.size[0]);
         }
-        let gres = values::resources(options.get("gres").unwrap_or("none"), &|_| {})?;
+        self.check_types(options)?;
+        let gres = values::resources(options.get("gres").unwrap_or("none"))?;
         let [in_all, per_node] =
             ["gpus", "gpus-per-node"].map(|name| options.get(name).map(values::gpus).transpose());
         let gpus = per_node?

@@ -109,6 +109,7 @@ pub fn run_if_named(arguments: &[OsString]) -> Option<ExitCode> {
     if let Err(failure) = ended {
         if failure.code != BROKEN_PIPE {
             tell(format!("{name}: error: {}", failure.message));
+            failure.details.iter().for_each(tell);
             failure
                 .hint
                 .iter()

@@ -118,6 +118,7 @@ pub async fn prepare(options: &Options, script: Option<&BatchScript>) -> Result<
             .env
             .insert("SLURM_JOB_DEPENDENCY".into(), text.into());
     }
+    spec.omit_password(&jobs).await?;
     Ok((jobs, spec))
 }
 
@@ -162,8 +163,10 @@ fn job_on(cluster: &Cluster, options: &Options, script: Option<&BatchScript>) ->
     )?;
     let (task, count) = (&mut spec.task, spec.gang.unwrap_or(1) as usize);
     let (cpus, memory) = (task.cpus.unwrap_or(1), task.memory.unwrap_or(0));
+    let labels = task.constraints.clone().unwrap_or_default();
     nodes.retain(|own| {
         own.cpus >= cpus
+            && labels.iter().all(|label| own.labels.contains(label))
             && own.memory >= memory
             && task
                 .resources
@@ -172,12 +175,19 @@ fn job_on(cluster: &Cluster, options: &Options, script: Option<&BatchScript>) ->
     });
     if nodes.len() < count && !all.is_empty() {
         let (memory, found) = (super::format::memory(memory), nodes.len());
-        return Err(Failure::new(format!(
+        let failure = Failure::new(format!(
             "Requested node configuration is not available: the job needs {count} nodes with {cpus} cpus, {memory} of memory, and its gres and features; {found} nodes have that"
+        ));
+        if labels.is_empty() {
+            return Err(failure);
+        }
+        return Err(failure.hint(format!(
+            "a worker offers features and types with `dbos worker --label {}`",
+            labels.join(",")
         )));
     }
     task.sandbox = variable("DBOS_SANDBOX").map(|_| Grants::default());
-    // Others may read the job, and under the access rules its tasks have a login of their own.
+    // Without the access rules, others may read the job.
     if let Environment::Given(inherited) = &mut spec.environment
         && let Some(url) = inherited.get_mut(URL_VARIABLE)
         && url.contains([':', '='])

@@ -142,9 +142,9 @@ fn inherited(options: &Options) -> Result<Launch> {
                 .iter()
                 .any(|own| name.starts_with(own.as_bytes()))
     };
-    let kept = std::env::vars_os().filter(|(name, _)| {
+    let kept = std::env::vars_os().filter(|(name, value)| {
         let name = name.as_encoded_bytes();
-        is_kept(name) && !is_rank_variable(name)
+        is_kept(name) && !is_rank_variable(name, value.as_encoded_bytes())
     });
     Ok(Launch {
         cwd: Some(std::path::absolute(options.get("chdir").unwrap_or("."))?),

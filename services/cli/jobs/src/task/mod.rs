@@ -83,7 +83,7 @@ pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
         }
         TaskCommand::List { limit, json } => list(target, limit, json).await,
         TaskCommand::Workers { json } => {
-            let connection = db::connect_to(target).await?;
+            let connection = db::connect_to_service(target).await?;
             let sql = workers_query(&is_lost(&connection).await?);
             service_rows(&connection, &sql).await?.print(json)
         }
@@ -169,7 +169,7 @@ async fn warn_without_worker(scheduler: &Scheduler, key: i32) {
 
 /// The first `limit` tasks, all if it is 0; standard error tells how many more there are.
 async fn list(target: &TargetArgs, limit: u32, json: bool) -> Result<()> {
-    let connection = db::connect_to(target).await?;
+    let connection = db::connect_to_service(target).await?;
     let sql = list_query(&is_lost(&connection).await?);
     if limit == 0 {
         return service_rows(&connection, &sql).await?.print(json);

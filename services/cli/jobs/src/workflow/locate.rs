@@ -57,7 +57,7 @@ pub async fn open(args: &WorkflowArgs) -> Result<Workflows> {
     opened.map_err(failure)
 }
 
-/// Fails where the kernel would fall back to the database `dbos`.
+/// Fails for a name that is only an alias of the database `dbos`, such as `postgres`.
 async fn connect(target: &Target, database: Option<&str>) -> Result<Client> {
     let client = db::connect_to_database(target, database).await?;
     match database {

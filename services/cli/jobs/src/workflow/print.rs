@@ -102,7 +102,14 @@ fn readable(stored: &str, format: Option<&str>) -> String {
         return format!("<{}, {} bytes>", format.unwrap_or("opaque"), stored.len());
     }
     // The TypeScript library wraps a value in an object that also lists its types.
-    let unwrapped = || Some(stored.parse::<Value>().ok()?.get("json")?.to_string());
+    let unwrapped = || {
+        Some(
+            dbos_text::json::parse(stored)
+                .ok()?
+                .get("json")?
+                .to_string(),
+        )
+    };
     let unwrapped = (format == Some("js_superjson")).then(unwrapped).flatten();
     unwrapped.unwrap_or_else(|| stored.to_owned())
 }

@@ -129,6 +129,9 @@ pub enum TopicCommand {
         subscriptions: bool,
     },
     /// Create a topic, or change what it keeps; the oldest messages go first
+    ///
+    /// A message stays until every durable group has read it. A topic that is full of such messages
+    /// refuses publishers, with exit code 6.
     Create {
         /// The topic
         topic: String,
@@ -161,10 +164,13 @@ pub enum TopicCommand {
         #[command(flatten)]
         start: StartArgs,
     },
-    /// Remove a group's subscription, with its dead letters
+    /// Remove a group's subscription; it asks first if that has messages or dead letters
     Unsubscribe {
         /// The group
         group: String,
+        /// Do not ask
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Publish a request and print the first reply; the exit code is 5 after the timeout
     Request {
@@ -263,12 +269,12 @@ pub struct ConsumeArgs {
     #[command(flatten)]
     pub consumer: ConsumerArgs,
     /// Run the command in a sandbox, and commit its files, rows, messages and jobs together with
-    /// the acknowledgement. The next four options need it
+    /// the acknowledgement. It runs again if something that it has read has changed meanwhile. The
+    /// next five options need it
     #[arg(long)]
     pub atomic: bool,
-    /// Run the command again if something that it has read has changed meanwhile
-    #[arg(long, requires = "atomic")]
-    pub serializable: bool,
+    #[command(flatten)]
+    pub isolation: cli_console::IsolationArgs,
     #[command(flatten)]
     pub grants: cli_console::GrantArgs,
     /// The program and its arguments. A single argument with spaces is a shell command line
@@ -339,10 +345,11 @@ pub struct ReceiveArgs {
 
 #[derive(Args)]
 pub struct ConsumerArgs {
-    /// End when no message is left; delayed and leased ones are waited for
+    /// End when no message is left; delayed and leased ones are waited for. The exit code is 1 if
+    /// a message has become a dead letter meanwhile, or was missed
     #[arg(long)]
     pub drain: bool,
-    /// End after this many deliveries
+    /// End after this many deliveries. The exit code is 1 if a message has failed
     #[arg(long, value_name = "N")]
     pub limit: Option<u64>,
     /// Run up to this many commands at once
@@ -383,9 +390,8 @@ pub struct StartArgs {
     /// Start at this offset
     #[arg(long, value_name = "N", value_parser = value_parser!(i64).range(0..))]
     pub from_offset: Option<i64>,
-    /// Start at this time, such as '2026-01-31 14:00' (local unless it has an offset), or this
-    /// long ago, such as 10m
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
+    /// Start at this time, such as '2026-01-31 14:00+01', or this long ago, such as 10m
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past)]
     pub from_time: Option<SystemTime>,
 }
 

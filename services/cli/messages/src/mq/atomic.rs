@@ -10,9 +10,11 @@ use branches::{CONFLICTS_MAX, PrivateBranch, Refusal, Session};
 use cli_console::TargetArgs;
 use dbos_client::{Login, Params};
 use dbos_operation::{Failure, Result, Servers, db, service};
+use futures::future::Either;
 use ipc::mq::{Broker, Delivery, PAYLOAD_BYTES_MAX};
 use scheduler::jobs::agent::{Finished, LocalSandbox};
-use scheduler::jobs::spec::{Grants, JobSpec, Submission};
+use scheduler::jobs::spec::{Grants, IsolationLevel, JobSpec, Submission};
+use tokio::sync::RwLock;
 use tokio::time::Instant;
 
 use super::args::ConsumeArgs;
@@ -20,6 +22,8 @@ use super::handler;
 
 const LIFETIME: Duration = Duration::from_secs(7 * 86_400);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// After so many conflicts, the command runs while no other one of this consumer does.
+const CONFLICTS_BEFORE_TURN: u32 = 2;
 const COMMIT: &str = "SELECT dbos_merge_branch($1), mq.ack($2), \
     CASE WHEN $3::text IS NULL THEN false ELSE mq.reply($3, $4) END";
 /// The merge then compares the reads if `$2`, or if the command has taken a lock.
@@ -31,6 +35,8 @@ pub struct Atomic {
     sandbox: LocalSandbox,
     logins: Vec<Login>,
     is_serializable: bool,
+    /// A command that runs alone has the lock for writing.
+    turns: RwLock<()>,
 }
 
 pub enum Outcome {
@@ -50,8 +56,13 @@ impl Atomic {
         target: &TargetArgs,
     ) -> Result<Option<Self>> {
         let grants = args.grants.with_root(None)?;
+        let level = args.isolation.level();
         if !args.atomic && grants != Grants::default() {
             return Err(Failure::usage("the --allow options need --atomic"));
+        } else if !args.atomic && level.is_some() {
+            return Err(Failure::usage(
+                "--isolation and --serializable need --atomic",
+            ));
         } else if !args.atomic {
             return Ok(None);
         }
@@ -79,7 +90,8 @@ impl Atomic {
         Ok(Some(Self {
             sandbox,
             logins: service::servers(&target.urls()?)?.logins().to_vec(),
-            is_serializable: args.serializable,
+            is_serializable: level != Some(IsolationLevel::Snapshot),
+            turns: RwLock::default(),
         }))
     }
 
@@ -101,13 +113,17 @@ impl Atomic {
         }
         let mut conflicts = 0;
         loop {
-            let (began, mut branch) = (
-                Instant::now(),
-                PrivateBranch::create(trunk, &prefix, LIFETIME).await?,
-            );
+            let turn = if conflicts < CONFLICTS_BEFORE_TURN {
+                Either::Left(self.turns.read().await)
+            } else {
+                Either::Right(self.turns.write().await)
+            };
+            let began = Instant::now();
+            let mut branch = PrivateBranch::create(trunk, &prefix, Some(LIFETIME)).await?;
             let outcome = self
                 .run_in(&mut branch, queue, delivery, is_committing)
                 .await;
+            drop(turn);
             if !matches!(outcome, Ok(Outcome::Committed { .. })) {
                 branch.discard().await;
             }

@@ -1,6 +1,7 @@
 //! Runs a command for each message, and keeps the lease alive meanwhile.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -19,13 +20,17 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::args::ConsumerArgs;
 use super::atomic::{Atomic, Outcome};
 use super::handler::Handler;
+use super::losses::dead_letter_hint;
 use super::receive::{Until, next};
+use cli_console::TargetArgs;
 
 /// How much later than its command a consumer may notice a signal that was sent to both.
 const SIGNAL_LAG: Duration = Duration::from_millis(200);
 
 /// How long a merge may take to report its commit, after the lease has ended.
 const COMMIT_LAG: Duration = Duration::from_secs(10);
+
+const IDS_SHOWN_MAX: usize = 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
@@ -38,17 +43,23 @@ enum Phase {
 struct Consumer<'a> {
     queue: &'a Queue,
     command: &'a [OsString],
+    target: &'a TargetArgs,
     atomic: Option<Atomic>,
     until: Until,
     lease: Duration,
     as_json: bool,
     /// Deliveries that may still start.
     left: Cell<u64>,
+    has_drained: Cell<bool>,
+    /// The messages whose last delivery here has failed, and whether each is a dead letter. None for a
+    /// consumer that has no end.
+    failed: Option<RefCell<BTreeMap<i64, bool>>>,
     phase: watch::Sender<Phase>,
 }
 
 pub async fn run(
     queue: &Queue,
+    target: &TargetArgs,
     args: &ConsumerArgs,
     (command, atomic): (&[OsString], Option<Atomic>),
     as_json: bool,
@@ -57,6 +68,7 @@ pub async fn run(
     let consumer = Consumer {
         queue,
         command,
+        target,
         atomic,
         until: if args.drain {
             Until::Drained
@@ -66,6 +78,8 @@ pub async fn run(
         lease: args.lease.unwrap_or(queue.lease()),
         as_json,
         left: Cell::new(args.limit.unwrap_or(u64::MAX)),
+        has_drained: Cell::new(false),
+        failed: (args.drain || args.limit.is_some()).then(RefCell::default),
         phase: watch::Sender::new(Phase::Running),
     };
     let work = join_all((0..args.jobs).map(|_| async {
@@ -93,12 +107,35 @@ pub async fn run(
         () = signals => {}
     }
     match *consumer.phase.borrow() {
-        Phase::Running => Ok(()),
+        Phase::Running => consumer.check_results(),
         _ => Err(Failure::interrupted()),
     }
 }
 
 impl Consumer<'_> {
+    /// Fails, and names them, if messages have failed.
+    fn check_results(&self) -> Result<()> {
+        let mut failed = self.failed.as_ref().map(RefCell::take).unwrap_or_default();
+        // The queue is empty, so another consumer has had each message that was to be retried.
+        failed.retain(|_, is_dead| *is_dead || !self.has_drained.get());
+        if failed.is_empty() {
+            return Ok(());
+        }
+        let mut ids = Vec::from_iter(failed.keys().take(IDS_SHOWN_MAX).map(i64::to_string));
+        if failed.len() > IDS_SHOWN_MAX {
+            ids.push(format!("and {} more", failed.len() - IDS_SHOWN_MAX));
+        }
+        let name = self.queue.name();
+        let failure = Failure::new(format!(
+            "these messages of {name} have failed: {}",
+            ids.join(", ")
+        ));
+        if failed.values().any(|is_dead| *is_dead) {
+            return Err(failure.hint(dead_letter_hint(name)));
+        }
+        Err(failure.hint("they will be delivered again"))
+    }
+
     fn enter(&self, phase: Phase) {
         self.phase
             .send_modify(|current| *current = phase.max(*current));
@@ -121,6 +158,7 @@ impl Consumer<'_> {
                 received = next(self.queue, 1, self.until, Some(self.lease)) => received?,
             };
             let Some(delivery) = received.first() else {
+                self.has_drained.set(true);
                 break;
             };
             self.handle(delivery).await?;
@@ -137,7 +175,7 @@ impl Consumer<'_> {
         if let Some(atomic) = &self.atomic {
             return atomic.handle(queue, delivery, is_committing).await;
         }
-        let (status, output) = Handler::start(self.command, queue, delivery)?
+        let (status, output) = Handler::start(self.command, self.target, queue, delivery)?
             .finish()
             .await?;
         Ok(Outcome::Ended(Finished { status, output }))
@@ -284,6 +322,12 @@ impl Consumer<'_> {
 
     fn report(&self, delivery: &Delivery, outcome: &str, problem: &str) {
         let Delivery { id, deliveries, .. } = delivery;
+        if let Some(failed) = &self.failed {
+            match outcome {
+                "acknowledged" | "replied" => failed.borrow_mut().remove(id),
+                _ => failed.borrow_mut().insert(*id, outcome == "dead"),
+            };
+        }
         if self.as_json {
             println!(
                 "{}",

@@ -7,6 +7,7 @@ use std::io::{self, Seek, Write};
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 
+use cli_console::TargetArgs;
 use ipc::mq::{Delivery, PAYLOAD_BYTES_MAX};
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{
@@ -19,7 +20,12 @@ use tokio::process::{Child, Command};
 pub struct Handler(Child);
 
 impl Handler {
-    pub fn start(words: &[OsString], queue: &str, delivery: &Delivery) -> io::Result<Self> {
+    pub fn start(
+        words: &[OsString],
+        target: &TargetArgs,
+        queue: &str,
+        delivery: &Delivery,
+    ) -> io::Result<Self> {
         let words = words_of(words);
         let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let mut command = Command::new(program);
@@ -32,6 +38,7 @@ impl Handler {
         if delivery.reply_to().is_some() {
             command.stdout(Stdio::piped());
         }
+        target.pass_to(command.as_std_mut());
         die_with_consumer(&mut command);
         dbos_operation::inherited::pass_open_files(command.as_std_mut());
         command.spawn().map(Self)

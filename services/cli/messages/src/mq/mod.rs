@@ -5,7 +5,7 @@ pub mod args;
 mod atomic;
 mod consume;
 mod handler;
-mod missed;
+mod losses;
 pub mod payload;
 mod peek;
 pub mod print;

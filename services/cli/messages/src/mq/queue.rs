@@ -10,7 +10,7 @@ use serde_json::json;
 use super::args::{Common, CreateArgs, QueueCommand, ReceiveArgs, RejectArgs};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
-use super::{access, broker, consume, missed, peek, rows};
+use super::{access, broker, consume, losses, peek, rows};
 
 const LIST_COLUMNS: [&str; 9] = [
     "queue",
@@ -72,12 +72,13 @@ pub async fn run(command: QueueCommand, common: &Common) -> Result<()> {
             let atomic = super::atomic::Atomic::of(&args, &broker, &common.target).await?;
             let work = consume::run(
                 &queue,
+                &common.target,
                 &args.consumer,
                 (&args.command, atomic),
                 as_json,
                 interrupts,
             );
-            missed::warning_during(&queue, work).await
+            losses::checked(&queue, &args.consumer, work).await
         }
         C::Access(command) => access::run(&broker, access::Kind::Queue, command, as_json).await,
         C::Request { queue, request } => {
@@ -112,7 +113,7 @@ async fn create(broker: &Broker, args: &CreateArgs, as_json: bool) -> Result<()>
 async fn show(queue: &Queue, as_json: bool) -> Result<()> {
     queue.sweep().await?;
     let all = if queue.name().starts_with("sub:") {
-        missed::SUBSCRIPTIONS
+        losses::SUBSCRIPTIONS
     } else {
         "SELECT * FROM mq.queues"
     };

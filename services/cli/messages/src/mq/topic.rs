@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cli_console::exit::tell;
 use cli_console::output::{report, waiting};
-use cli_console::table;
+use cli_console::{TargetArgs, confirm, table};
 use dbos_operation::{Interrupts, Result};
 use ipc::mq::{Broker, Retention, Start};
 use serde_json::json;
@@ -12,7 +12,7 @@ use serde_json::json;
 use super::args::{Common, SubscribeArgs, TopicCommand};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
-use super::{access, broker, consume, missed, rows};
+use super::{access, broker, consume, losses, rows};
 
 /// The temporary subscription of a killed command is removed after this long.
 const IDLE: Duration = Duration::from_secs(120);
@@ -46,7 +46,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
                 .send(&batch, batch.message.options(), as_json)
                 .await?;
         }
-        C::Subscribe(args) => subscribe(&broker, &args, as_json).await?,
+        C::Subscribe(args) => subscribe(&broker, &common.target, &args, as_json).await?,
         C::List { subscriptions } => list(&broker, subscriptions, as_json).await?,
         C::Create {
             topic,
@@ -78,8 +78,8 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
                 format!("moved subscription {group}{}", start.shown_time()),
             );
         }
-        C::Unsubscribe { group } => {
-            broker.unsubscribe(&group).await?;
+        C::Unsubscribe { group, yes } => {
+            unsubscribe(&broker, &group, yes, &common.target).await?;
             report(
                 as_json,
                 json!({"subscription": group, "removed": true}),
@@ -117,6 +117,28 @@ async fn create(
     Ok(())
 }
 
+async fn unsubscribe(broker: &Broker, group: &str, yes: bool, target: &TargetArgs) -> Result<()> {
+    match broker.unsubscribe(group).await {
+        Err(error) if error.sqlstate() == Some(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE) => {}
+        result => return Ok(result?),
+    }
+    let sql = "SELECT lag, dead FROM mq.subscriptions WHERE subscription = $1";
+    let held = rows(broker, sql, &[&group])
+        .await?
+        .pop()
+        .unwrap_or_default();
+    let loss = format!(
+        "{} unread messages and {} dead letters",
+        held["lag"], held["dead"]
+    );
+    if !yes {
+        confirm(target, &format!("remove group {group}, with {loss}"))?;
+    }
+    broker.remove_queue(&format!("sub:{group}"), true).await?;
+    tell(format!("discarded {loss}"));
+    Ok(())
+}
+
 async fn maintain(broker: &Broker) -> Result<()> {
     Ok(waiting("removing old messages", broker.maintain()).await?)
 }
@@ -125,7 +147,7 @@ async fn list(broker: &Broker, subscriptions: bool, as_json: bool) -> Result<()>
     maintain(broker).await?;
     let (sql, columns): (String, &[&str]) = if subscriptions {
         (
-            format!("{} ORDER BY subscription", missed::SUBSCRIPTIONS),
+            format!("{} ORDER BY subscription", losses::SUBSCRIPTIONS),
             &SUBSCRIPTION_COLUMNS,
         )
     } else {
@@ -137,7 +159,12 @@ async fn list(broker: &Broker, subscriptions: bool, as_json: bool) -> Result<()>
     table::print(&rows(broker, &sql, &[]).await?, columns, as_json)
 }
 
-async fn subscribe(broker: &Broker, args: &SubscribeArgs, as_json: bool) -> Result<()> {
+async fn subscribe(
+    broker: &Broker,
+    target: &TargetArgs,
+    args: &SubscribeArgs,
+    as_json: bool,
+) -> Result<()> {
     maintain(broker).await?;
     let mut interrupts = Interrupts::listen()?;
     let temporary = || format!("temporary-{}", uuid::Uuid::new_v4().simple());
@@ -155,7 +182,7 @@ async fn subscribe(broker: &Broker, args: &SubscribeArgs, as_json: bool) -> Resu
         String::new()
     };
     tell(format!("subscribed to {}{time}", args.pattern));
-    let result = follow(broker, &name, args, as_json, &mut interrupts).await;
+    let result = follow(broker, target, &name, args, as_json, &mut interrupts).await;
     if idle.is_some() {
         // If this fails, the subscription expires.
         let _ = tokio::time::timeout(Duration::from_secs(5), broker.unsubscribe(&name)).await;
@@ -165,6 +192,7 @@ async fn subscribe(broker: &Broker, args: &SubscribeArgs, as_json: bool) -> Resu
 
 async fn follow(
     broker: &Broker,
+    target: &TargetArgs,
     name: &str,
     args: &SubscribeArgs,
     as_json: bool,
@@ -173,8 +201,15 @@ async fn follow(
     let queue = &broker.open(&format!("sub:{name}")).await?;
     let consumer = &args.consumer;
     if !args.command.is_empty() {
-        let consuming = consume::run(queue, consumer, (&args.command, None), as_json, interrupts);
-        return missed::warning_during(queue, consuming).await;
+        let consuming = consume::run(
+            queue,
+            target,
+            consumer,
+            (&args.command, None),
+            as_json,
+            interrupts,
+        );
+        return losses::checked(queue, consumer, consuming).await;
     }
     let printer = Printer {
         queue,
@@ -188,5 +223,5 @@ async fn follow(
         lease: consumer.lease,
         acknowledges: true,
     };
-    missed::warning_during(queue, printer.run(interrupts)).await
+    losses::checked(queue, consumer, printer.run(interrupts)).await
 }

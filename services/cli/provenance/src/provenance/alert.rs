@@ -132,10 +132,7 @@ pub async fn run(
             return cli_messages::subscribe(args, &common).await;
         }
     };
-    match as_json {
-        true => println!("{result}"),
-        false => println!("{text}"),
-    }
+    cli_console::output::report(as_json, result, text);
     Ok(())
 }
 

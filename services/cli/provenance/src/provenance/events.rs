@@ -29,7 +29,7 @@ pub struct EventsArgs {
     follow: bool,
     /// Continue where this consumer stopped, and keep events for it; this needs a superuser
     ///
-    /// Writers are refused if a consumer falls too far behind. `dbos provenance drop-consumer`
+    /// Writers are refused if a consumer falls too far behind. `dbos provenance rm-consumer`
     /// removes one.
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     consumer: Option<String>,

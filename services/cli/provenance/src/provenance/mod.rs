@@ -52,7 +52,8 @@ enum ProvenanceCommand {
     Downstream(questions::Search),
     /// Show a shortest path on which data may have gone from one subject to another
     ///
-    /// The exit code is 0 with and without a path.
+    /// The exit code is 0 if there is a path, or if the records show that there is none. It is 1 if
+    /// reads that could form a path were not recorded.
     Leak(questions::Leak),
     /// Show what a user or a job has changed and what depended on it, and revert the changes
     Undo(undo::UndoArgs),
@@ -67,11 +68,11 @@ pub async fn run(args: ProvenanceArgs) -> Result<()> {
         json,
         target,
     } = args;
-    let client = service::client(&target).await?;
+    let client = service::client_for_names(&target, service::options()).await?;
     ::provenance::require_kernel(&client)?;
     match command {
         ProvenanceCommand::Install => {
-            let installed = ::provenance::install(&client).await?;
+            let installed = ::provenance::install(&service::client(&target).await?).await?;
             match (json, installed) {
                 (true, _) => println!("{}", serde_json::json!({"installed": installed})),
                 (false, true) => println!("installed the schema provenance"),

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use clap::Args;
 use cli_console::TargetArgs;
-use cli_console::exit::tell;
 use cli_console::output::ColumnType::{self, Number, Text};
 use cli_console::output::{Rows, waiting};
 use dbos_client::{Client, Options, Params, first_field};
@@ -36,7 +35,7 @@ pub struct Question {
     ///
     /// Also table:NAME, queue:NAME, workflow:ID, mount:ID, user:NAME and transaction:ID.
     subject: String,
-    /// Use only the events from this time on: a timestamp, UTC unless it has an offset, or a
+    /// Use only the events from this time on: a time such as '2026-01-31 12:00+01', or a
     /// duration such as 10m for so long ago
     #[arg(
         long,
@@ -46,6 +45,9 @@ pub struct Question {
         allow_hyphen_values = true
     )]
     since: String,
+    /// Answer from the recorded events, even if reads or events of the period are missing
+    #[arg(long)]
+    partial: bool,
 }
 
 #[derive(Args)]
@@ -74,6 +76,7 @@ struct Asked {
     client: Client,
     subject: String,
     since: String,
+    partial: bool,
 }
 
 impl Asked {
@@ -83,9 +86,9 @@ impl Asked {
             attempt_timeout: TIME_LIMIT,
             ..service::options()
         };
-        let client = service::client_with(target, options).await?;
+        let client = service::client_for_names(target, options).await?;
         let ago = times::age(&question.since);
-        let since = times::past_utc(&question.since);
+        let since = times::past_utc(&question.since).map_err(Failure::usage)?;
         let params: Params = &[&ago.map(interval), &ago.is_none().then_some(since)];
         let rows = client.read_all(statements::SINCE, params).await;
         let since = rows.and_then(|rows| first_field(&rows)).map_err(|error| {
@@ -98,36 +101,25 @@ impl Asked {
             client,
             subject,
             since,
+            partial: question.partial,
         })
     }
 
-    /// Runs a question whose parameters are the subject, the start of the period, and `more`.
+    /// Runs a question whose parameters are the subject, the start of the period, `--partial`, and `more`.
     async fn answer(
         &self,
         sql: &str,
         more: Params<'_>,
         columns: &[(&str, ColumnType)],
     ) -> Result<Rows> {
-        let first: Params = &[&self.subject, &self.since];
+        let first: Params = &[&self.subject, &self.since, &self.partial];
         let params = [first, more].concat();
         let rows = query(&self.client, sql, &params, columns);
-        let rows = waiting("reading the events", rows).await?;
-        let lost = self.lost().await?;
-        if lost > 0 {
-            tell(format!(
-                "dbos: the answer may be incomplete: {lost} events of the period were not recorded"
-            ));
-        }
-        if rows.rows.is_empty() {
+        let rows = waiting("reading the events", rows).await;
+        if !has_rows(&rows) {
             self.require_known(&self.subject).await?;
         }
-        Ok(rows)
-    }
-
-    async fn lost(&self) -> Result<i64> {
-        let params: Params = &[&self.since];
-        let rows = self.client.read_all(statements::LOST, params).await?;
-        Ok(first_field(&rows)?)
+        rows
     }
 
     /// An empty answer about a misspelt name must not look like an all-clear.
@@ -138,6 +130,10 @@ impl Asked {
             .await?;
         Ok(())
     }
+}
+
+fn has_rows(answer: &Result<Rows>) -> bool {
+    answer.as_ref().is_ok_and(|own| !own.rows.is_empty())
 }
 
 /// A bare path is in the tree that `dbos fs` uses without `--user`.
@@ -151,7 +147,7 @@ async fn node(client: &Client, subject: &str) -> Result<String> {
 
 fn print(rows: &Rows, json: bool, if_empty: &str) -> Result<()> {
     if rows.rows.is_empty() && !json {
-        println!("{if_empty}");
+        println!("{}", dbos_text::escape::line(if_empty));
         return Ok(());
     }
     rows.print(json)
@@ -175,29 +171,32 @@ pub async fn who(target: &TargetArgs, question: Question, json: bool) -> Result<
 }
 
 pub async fn upstream(target: &TargetArgs, search: Search, json: bool) -> Result<()> {
-    let edges = closure(target, statements::UPSTREAM, search).await?;
-    print(&edges, json, "the recorded events show nothing upstream")
+    let if_empty = "the recorded events show nothing upstream";
+    closure(target, statements::UPSTREAM, search, json, if_empty).await
 }
 
 pub async fn downstream(target: &TargetArgs, search: Search, json: bool) -> Result<()> {
-    let edges = closure(target, statements::DOWNSTREAM, search).await?;
-    print(&edges, json, "the recorded events show nothing downstream")
+    let if_empty = "the recorded events show nothing downstream";
+    closure(target, statements::DOWNSTREAM, search, json, if_empty).await
 }
 
-async fn closure(target: &TargetArgs, sql: &str, search: Search) -> Result<Rows> {
+async fn closure(
+    target: &TargetArgs,
+    sql: &str,
+    search: Search,
+    json: bool,
+    if_empty: &str,
+) -> Result<()> {
     let asked = Asked::new(target, &search.question).await?;
     let (within, depth) = (search.within.map(interval), search.depth);
     let edges = asked.answer(sql, &[&within, &depth], &EDGE).await?;
-    if edges
-        .rows
-        .last()
-        .is_some_and(|edge| edge[0] == Some(depth.to_string()))
-    {
-        tell(format!(
-            "dbos: the search stopped at depth {depth}; --depth raises the limit"
-        ));
+    print(&edges, json, if_empty)?;
+    let last = edges.rows.last();
+    if last.is_some_and(|edge| edge[0] == Some(depth.to_string())) && !asked.partial {
+        let failure = Failure::new(format!("the search stopped at depth {depth}"));
+        return Err(failure.hint("--depth raises the limit, and --partial accepts this answer"));
     }
-    Ok(edges)
+    Ok(())
 }
 
 pub async fn leak(target: &TargetArgs, leak: Leak, json: bool) -> Result<()> {
@@ -205,9 +204,9 @@ pub async fn leak(target: &TargetArgs, leak: Leak, json: bool) -> Result<()> {
     let destination = node(&asked.client, &leak.destination).await?;
     let within = leak.search.within.map(interval);
     let more: Params = &[&within, &leak.search.depth, &destination];
-    let path = asked.answer(statements::LEAK, more, &EDGE).await?;
-    if path.rows.is_empty() {
+    let path = asked.answer(statements::LEAK, more, &EDGE).await;
+    if !has_rows(&path) {
         asked.require_known(&destination).await?;
     }
-    print(&path, json, "the recorded events show no path")
+    print(&path?, json, "the recorded events show no path")
 }

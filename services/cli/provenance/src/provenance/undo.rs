@@ -1,12 +1,11 @@
 //! `dbos provenance undo`.
 
-use std::io::IsTerminal;
 use std::time::{Duration, SystemTime};
 
 use clap::{Args, ValueEnum};
 use cli_console::exit::tell;
-use cli_console::output::{confirmed, late_spinner};
-use cli_console::{TargetArgs, table};
+use cli_console::output::late_spinner;
+use cli_console::{TargetArgs, confirm, require_terminal, table};
 use dbos_operation::{Failure, Result, UNKNOWN, db};
 use dbos_text::{escape, times};
 use provenance::undo::{Error, Merge, OnConflict, Report, Request, Undo};
@@ -15,7 +14,9 @@ use tokio_postgres::Client;
 
 /// The node that stamps a merge's events may have another clock than the one that began it.
 const CLOCK_SLACK: Duration = Duration::from_secs(5);
-const SUBMITTED: &str = "SELECT submitted_at FROM sched.job WHERE pool = $1 AND job_id = $2";
+const SUBMITTED: &str =
+    "SELECT submitted_at, finished_at IS NULL FROM sched.job WHERE pool = $1 AND job_id = $2";
+const HAS_JOBS: &str = "SELECT to_regclass('sched.job') IS NOT NULL";
 /// The parts of a report that are printed as tables: field, heading and columns.
 const SECTIONS: [(&str, &str, &str); 5] = [
     (
@@ -59,12 +60,12 @@ pub struct UndoArgs {
     /// Revert the transaction that has last merged a branch with this name
     #[arg(long, value_name = "BRANCH", conflicts_with_all = ["user", "job", "workflow"])]
     merge: Option<String>,
-    /// From this time, such as '2026-01-31 14:00' (local unless it has an offset), or this long
+    /// From this time, such as '2026-01-31 14:00+01', or this long
     /// ago, such as 10m [default: the job's submission, or the merge]
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past)]
     since: Option<SystemTime>,
-    /// Before this time, which is local unless it has an offset [default: now]
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
+    /// Before this time [default: now]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past)]
     until: Option<SystemTime>,
     /// Only in this table. May be repeated
     #[arg(long)]
@@ -78,7 +79,7 @@ pub struct UndoArgs {
     /// What to do with a row or a file that has changed again since
     #[arg(long, value_enum, default_value = "stop")]
     on_conflict: Conflicts,
-    /// Revert the rest if a table cannot be restored, or if events are missing
+    /// Revert the rest if some changes cannot be reverted, or may be missing from the events
     #[arg(long)]
     partial: bool,
     /// Only show the changes and what depended on them
@@ -112,9 +113,14 @@ fn column(text: &str) -> Result<(String, Option<String>), String> {
 
 pub async fn run(args: UndoArgs, target: &TargetArgs, as_json: bool) -> Result<()> {
     let (dry_run, asks) = (args.dry_run, !args.dry_run && !args.yes);
-    if asks && (as_json || !std::io::stdin().is_terminal()) {
-        let message = "undo changes rows: pass --yes to confirm, or --dry-run to see them";
-        return Err(Failure::usage(message));
+    if asks {
+        let hint = "--dry-run shows the changes";
+        require_terminal(target, "revert rows and files").map_err(|refusal| refusal.hint(hint))?;
+        if as_json {
+            return Err(
+                Failure::usage("--json shows no preview: pass --yes to confirm").hint(hint),
+            );
+        }
     }
     let client = db::connect_to(target).await?;
     let with_files = !args.no_files && args.table.is_empty();
@@ -135,10 +141,13 @@ pub async fn run(args: UndoArgs, target: &TargetArgs, as_json: bool) -> Result<(
     if !as_json {
         print(&shown)?;
     }
-    let question = format!("revert {}?", counted(report.reverts, report.file_reverts));
+    let action = format!("revert {}", counted(report.reverts, report.file_reverts));
     let can_revert =
         !dry_run && report.obstacle.is_none() && report.reverts + report.file_reverts > 0;
-    if can_revert && (!asks || confirmed(&question)?) {
+    if can_revert {
+        if asks {
+            confirm(target, &action)?;
+        }
         let _progress = late_spinner("reverting");
         let reverted = undo.revert(&client).await.map_err(failure)?;
         report = reverted.with_dependents_of(report);
@@ -148,9 +157,16 @@ pub async fn run(args: UndoArgs, target: &TargetArgs, as_json: bool) -> Result<(
 
 async fn request(client: &Client, args: UndoArgs) -> Result<Request> {
     let mut since = args.since;
-    if let (None, Some((pool, id))) = (since, args.job) {
+    if let Some((pool, id)) = args.job
+        && client.query_one(HAS_JOBS, &[]).await?.get(0)
+    {
         let row = client.query_opt(SUBMITTED, &[&pool, &id]).await?;
-        since = row.map(|row| row.get(0));
+        let is_running = row.as_ref().is_some_and(|row| row.get(1));
+        if is_running && args.until.is_none() && !args.partial {
+            let failure = Failure::new("the job has not ended, so it may write more");
+            return Err(failure.hint("cancel it first; --partial reverts its writes so far"));
+        }
+        since = since.or(row.map(|row| row.get(0)));
     }
     let unknown = || Failure::not_found("no such job").hint("if it has expired, pass --since");
     let job = args.job.map(|(pool, id)| format!("{pool}/{id}"));

@@ -15,7 +15,7 @@ pub struct ReplayArgs {
     /// Start of the period to run again: a time (UTC unless it has an offset), or an age such as 10m
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub from: Option<String>,
-    /// End of the period, UTC unless it has an offset [default: now]
+    /// End of the period [default: now]
     #[arg(
         long,
         value_name = "TIME",
@@ -60,7 +60,7 @@ pub enum ReplayCommand {
             default_value = "-1h"
         )]
         from: String,
-        /// Only calls before this time, UTC unless it has an offset
+        /// Only calls before this time
         #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         to: Option<String>,
         /// The most calls to list

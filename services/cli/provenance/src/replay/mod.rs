@@ -85,7 +85,8 @@ async fn value(client: &Client, sql: &str, given: &str) -> Result<String> {
 
 async fn period(client: &Client, from: &str, to: Option<&str>) -> Result<(String, String)> {
     let sql = include_str!("sql/moment.sql");
-    let [from, to] = [from, to.unwrap_or(END_OF_TIME)].map(dbos_text::times::past_utc);
+    let from = dbos_text::times::past_utc(from).map_err(Failure::usage)?;
+    let to = dbos_text::times::past_utc(to.unwrap_or(END_OF_TIME)).map_err(Failure::usage)?;
     Ok((
         value(client, sql, &from).await?,
         value(client, sql, &to).await?,

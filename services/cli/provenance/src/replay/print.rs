@@ -24,7 +24,7 @@ fn text(value: &Value) -> String {
 /// Each row has one replayed call as JSON.
 pub fn calls(rows: &Rows, json: bool) -> Result<()> {
     for cell in rows.rows.iter().flatten().flatten() {
-        let call: Value = serde_json::from_str(cell)
+        let call = dbos_text::json::parse(cell)
             .map_err(|error| Failure::new(format!("the replay's report is not JSON: {error}")))?;
         print(&if json {
             vec![call.to_string()]

@@ -33,10 +33,10 @@ pub struct SqlArgs {
     pub target: TargetArgs,
     /// Print one JSON object per row
     ///
-    /// Integers keep all their digits, although some JSON readers round them above 2^53. numeric
-    /// values have the precision of a double. In a script of several statements all values are
-    /// strings, unless --autocommit is given. Of columns that share a name, the last keeps the
-    /// name and the others get a suffix: _1, _2 and so on.
+    /// Numbers keep all their digits, although some JSON readers round them to a double. In a
+    /// script of several statements all values are strings, unless --autocommit is given. Of
+    /// columns that share a name, the last keeps the name and the others get a suffix: _1, _2 and
+    /// so on.
     #[arg(long)]
     pub json: bool,
     /// Print rows as CSV with a header line; NULL is an empty field

@@ -81,7 +81,9 @@ impl<'a> Batch<'a> {
             }
         };
         if several && known {
-            failure.message += &format!("\n{}", self.outcome(transaction.first.min(step)));
+            failure
+                .details
+                .push(self.outcome(transaction.first.min(step)));
         }
         transaction.failed(kind);
         failure

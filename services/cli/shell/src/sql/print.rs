@@ -33,7 +33,7 @@ impl Format {
     pub fn remark(self, text: &str) {
         match self {
             Self::Table => println!("{text}"),
-            Self::Json | Self::Csv { .. } => tell(text),
+            Self::Json | Self::Csv { .. } => text.lines().for_each(tell),
         }
     }
 
@@ -72,7 +72,7 @@ fn json(rows: &Rows) {
             rows.json_keys().join(", ")
         ));
     }
-    rows.json().iter().for_each(|row| println!("{row}"));
+    rows.json_lines().for_each(|row| println!("{row}"));
 }
 
 fn csv(rows: &Rows, exact: bool) {

@@ -41,7 +41,7 @@ struct Run<'a> {
 impl Session {
     pub async fn connect(args: &SqlArgs) -> Result<Self> {
         Ok(Self {
-            client: db::connect_to_database(&args.target, args.database().as_deref()).await?,
+            client: db::connect_for_user(&args.target, args.database().as_deref()).await?,
             format: Format::of(args),
             autocommit: args.autocommit,
             timing: false,

@@ -22,7 +22,7 @@ pub async fn run(args: &SqlArgs, text: &str) -> Result<()> {
         [(_, sql)] if matches!(parse(sql), Ok(Statement::Sql) | Err(_)) => sql,
         _ => return Err(Failure::new("--watch takes one query")),
     };
-    let client = db::connect_to_database(&args.target, args.database().as_deref()).await?;
+    let client = db::connect_for_user(&args.target, args.database().as_deref()).await?;
     tokio::select! {
         failed = follow(&client, sql, Format::of(args)) => failed.map_err(|error| explain(&error)),
         interrupted = tokio::signal::ctrl_c() => Ok(interrupted?),

@@ -39,7 +39,11 @@ struct Open {
 
 impl Connection {
     pub fn new(urls: &[String]) -> Result<Self> {
-        let parse = |url: &String| Login::parse(url).map_err(Failure::usage);
+        let parse = |url: &String| {
+            Login::parse(url)
+                .map(Login::for_service)
+                .map_err(Failure::usage)
+        };
         let nodes = urls.iter().map(parse).collect::<Result<_>>()?;
         Ok(Self(Session::new(Nodes(nodes))))
     }

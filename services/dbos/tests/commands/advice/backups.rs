@@ -43,3 +43,10 @@ pub fn lose_changes(scene: &mut Scene) {
     backup.signal(Signal::CONT);
     scene.backup = Some(backup);
 }
+
+pub fn restore_a_copy(scene: &mut Scene) {
+    scene.shell(UP);
+    scene.shell("dbos backup create b --pace 100 && dbos cluster destroy --yes");
+    scene.shell(UP);
+    scene.shell("dbos backup restore b && dbos install");
+}

@@ -50,12 +50,14 @@ cases! {
     backup_failed: backups::fail_once => [Run("dbos backup create")];
     backup_gap: backups::lose_changes => [Run("dbos sql -c 'TABLE"), Run("dbos sql -c 'SELECT")];
     backup_old: backups::let_it_age => [RunWith("dbos backup create", "--max-age 1h")];
+    branch_forgotten: services::forget_a_branch => [Run("dbos branch diff"), Run("dbos branch merge")];
     certificate_expiring: nodes::shorten_certificate => [Run("dbos cluster cert rotate")];
     check_failed: services::drop_the_queues => [Run("dbos install")];
     clock_jump: nodes::step_the_clock => [Run("dbos down"), Run("rm "), Run("dbos up")];
-    consumer_behind: services::forget_a_consumer => [Run("dbos provenance drop-consumer")];
+    consumer_behind: services::forget_a_consumer => [Run("dbos provenance rm-consumer")];
     dead_letters: services::reject_a_message => [Run("dbos queue peek"), Run("dbos queue redrive")];
     disk_stalled: nodes::stall_the_disk => [Run("findmnt"), ByHand(nodes::repair_the_disk)];
+    group_behind: services::forget_a_group => [RunWith("dbos topic unsubscribe", "--yes")];
     job_stuck: services::kill_a_busy_worker => [Run("dbos up")];
     link_cut: links::cut => [ByHand(links::repair)];
     link_drops_packets: links::drop_large_packets => [ByHand(links::repair)];
@@ -69,7 +71,9 @@ cases! {
     schedule_failing: services::schedule_a_failure => [Run("dbos job logs"), Run("dbos cron pause")];
     service_crashing: services::start_a_crashing_service => [Run("dbos service logs"), RunWith("dbos service update", "web -- sleep 600")];
     stamps_ahead: nodes::boot_with_a_wrong_clock => [Run("dbos backup create STORE"), RunWith("dbos cluster up --name NEW", "--nodes 1"), Run("dbos backup restore STORE")];
+    sync_refused: services::refuse_a_report => [Run("dbos job cancel")];
     too_few_copies: nodes::recover_one_node => [Run("dbos cluster add"), Run("dbos cluster add")];
+    work_held: backups::restore_a_copy => [Run("dbos backup release")];
 }
 
 /// A cluster with a problem, and what keeps that problem alive.

@@ -29,10 +29,28 @@ pub fn forget_a_consumer(scene: &mut Scene) {
     scene.sql(pad);
 }
 
+pub fn forget_a_branch(scene: &mut Scene) {
+    scene.shell(WITHOUT_WORKERS);
+    scene.shell("dbos branch create old && dbos sql --branch old -c 'CREATE TABLE t ()'");
+    assert_eq!(scene.fixes("branch_forgotten"), Some(Vec::new()));
+    scene.sql(
+        "CREATE OR REPLACE VIEW dbos_problem.branches AS \
+         SELECT * FROM dbos_problem.forgotten_branches('0 days')",
+    );
+}
+
 pub fn reject_a_message(scene: &mut Scene) {
     scene.shell(WITHOUT_WORKERS);
     scene.shell("dbos queue create q --max-deliveries 1 && dbos queue send q x");
     scene.sql("SELECT mq.reject(receipt) FROM mq.receive('q', 1)");
+}
+
+pub fn forget_a_group(scene: &mut Scene) {
+    scene.shell(WITHOUT_WORKERS);
+    scene.shell(
+        "dbos topic create t --max-messages 2 && dbos topic subscribe t --group g --limit 0",
+    );
+    scene.shell("dbos topic publish t x");
 }
 
 pub fn submit_without_a_worker(scene: &mut Scene) {
@@ -53,6 +71,27 @@ pub fn kill_a_busy_worker(scene: &mut Scene) {
     );
     wait_until("the task", || scene.site.path("ran").exists());
     drop(worker);
+}
+
+pub fn refuse_a_report(scene: &mut Scene) {
+    scene.shell(UP);
+    // An error outside the parts of a sync fails all of it.
+    scene.sql("ALTER TABLE sched.worker ADD CONSTRAINT mine CHECK (false) NOT VALID");
+    let has_problem = |expected: bool| {
+        let fixes = scene.fixes("sync_refused");
+        fixes.is_some_and(|fixes| fixes.is_empty() != expected)
+    };
+    scene.sql(
+        "SELECT sched.add_schedule(0, 'wake', '* * * * * *', 'UTC', '{\"command\": [\"true\"]}')",
+    );
+    super::await_status("the refusal of a whole sync", || has_problem(true));
+    scene.sql(
+        "SELECT sched.remove_schedule(0, 'wake'); ALTER TABLE sched.worker DROP CONSTRAINT mine",
+    );
+    super::await_status("the end of that refusal", || has_problem(false));
+
+    scene.sql("ALTER TABLE sched.attempt ADD CHECK (exit_code <> 78)");
+    scene.shell("dbos job submit -- sh -c 'exit 78' && dbos run -- true");
 }
 
 pub fn schedule_a_failure(scene: &mut Scene) {

@@ -5,6 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use testkit::sql::{connect, query};
 
+use testkit::wait_until;
+
 use super::{DIGEST, Site, fill, tree};
 
 #[tokio::test]
@@ -76,13 +78,32 @@ pub fn assert_rules_hold(site: &Site) {
 fn the_services_continue_in_a_restored_cluster() {
     let site = Site::new("--nodes 1 --partitions 4");
     site.run("up --no-dashboard");
+    site.sql("default", "UPDATE sched.pool SET lease_s = 4");
     let text = "0123456789\n".repeat(20_000);
     std::fs::write(site.path("file"), &text).unwrap();
     site.run("fs put file /file");
     site.run("queue create orders");
     site.run("queue send orders first");
     site.run("run -- echo before");
+    // Each appends a line to a file with the name of its cluster.
+    let note = site.path("note");
+    let script = "#!/bin/sh\necho >> \"$1-${DBOS_TASK_CLUSTER:-default}\"; sleep ${2:-0}\n";
+    std::fs::write(&note, script).unwrap();
+    let note = note.to_str().unwrap();
+    site.run(&format!("service create web -- sh {note} service 600"));
+    site.run(&format!("job submit -- sh {note} running 600"));
+    site.0.dbos(&[
+        "cron",
+        "add",
+        "often",
+        "* * * * * *",
+        "--",
+        "sh",
+        note,
+        &format!("{}/cron", site.0.path().display()),
+    ]);
     site.run("backup create b --pace 100");
+    site.run("down");
     site.run("cluster up --name copy --nodes 1 --partitions 3");
     site.run("backup restore b --name copy");
     site.run("up --name copy --no-dashboard");
@@ -90,7 +111,20 @@ fn the_services_continue_in_a_restored_cluster() {
     let received = site.run("queue receive --name copy --ack orders");
     assert!(received.contains("first"), "{received}");
     assert_eq!(site.run("run --name copy -- echo after"), "after\n");
-    assert_eq!(site.run("job list --name copy --json").lines().count(), 2);
+
+    // The requeued job, and the replica, wait until the original's workers count as lost.
+    let held = "SELECT count(*) FROM sched.queue WHERE hold = 'restore'";
+    wait_until("the hold", || site.value("copy", held).as_i64() >= Some(2));
+    let has_run = |name: &str| site.path(&format!("{name}-copy")).exists();
+    let kinds = ["service", "running", "cron"];
+    assert_eq!(kinds.map(has_run), [false; 3]);
+    let status = site.run("status --name copy");
+    let fix = "backup release --name copy";
+    assert!(status.contains(&format!("`dbos {fix}`")), "{status}");
+    assert_eq!(site.json(fix)["released"], true);
+    wait_until("the released work", || kinds.map(has_run) == [true; 3]);
+    assert!(!site.run("status --name copy").contains("restored"));
+    assert_eq!(site.json(fix)["released"], false);
 }
 
 #[test]

@@ -40,6 +40,7 @@ fn a_copy_changes_the_store_only_after_a_takeover_which_fences_the_original() {
     assert_eq!(site.value("default", PROBLEMS), "");
     let backup = start(&site, "b");
     site.run("backup take-over b --name copy");
+    assert_eq!(site.json("backup release --name copy")["released"], false);
     wait_until("the fence", || {
         site.value("default", PROBLEMS) == "backup_failed"
     });
@@ -51,6 +52,29 @@ fn a_copy_changes_the_store_only_after_a_takeover_which_fences_the_original() {
     site.run(of_copy);
     drop(backup);
     site.run("forget 7 --yes --name copy");
+}
+
+#[test]
+fn damage_that_a_verification_finds_is_a_problem_until_it_is_mended() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    site.run("backup create b --pace 100 --max-age 1h");
+    let older = files(&site, "b/chunks");
+    site.sql("default", "CREATE TABLE t AS SELECT 1 AS n");
+    site.run("backup create b --pace 100 --incremental");
+    let mut chunks = files(&site, "b/chunks").into_iter();
+    let chunk = chunks.find(|chunk| !older.contains(chunk)).unwrap();
+    let intact = std::fs::read(&chunk).unwrap();
+    std::fs::write(&chunk, b"damaged").unwrap();
+    site.refused("backup prune b --keep 1", 1, "nothing was removed");
+    site.refused("backup verify b", 1, "damaged");
+    assert_eq!(site.value("default", PROBLEMS), "backup_damaged");
+    std::fs::write(&chunk, intact).unwrap();
+    site.run("backup verify b --number 1");
+    assert_eq!(site.value("default", PROBLEMS), "backup_damaged");
+    site.run("backup verify b");
+    assert_eq!(site.value("default", PROBLEMS), "");
+    site.run("down");
+    site.run("backup verify b");
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn a_dropped_table_and_a_dropped_database_come_back_as_they_were() {
     let site = backed_up_shop();
     let (table, database) = (dump(&site, "--table=customer"), dump(&site, "--create"));
     shop(&site, "DROP TABLE customer CASCADE");
-    let ended = site.output(&format!("{SHOP} --table customer"));
+    let ended = site.output(&format!("{SHOP} --table customer --restore-access"));
     assert!(
         ended.stdout.contains("public.customer (rows: 3)"),
         "{ended:?}"
@@ -68,9 +68,41 @@ fn a_dropped_table_and_a_dropped_database_come_back_as_they_were() {
     site.sql("default", "DROP ROLE bob");
     site.refused(SHOP, 1, "lacks these roles: bob");
     site.sql("default", "CREATE ROLE bob");
-    assert_eq!(site.json(SHOP)["rows"], 5);
+    assert_eq!(site.json(&format!("{SHOP} --restore-access"))["rows"], 5);
     assert_eq!(dump(&site, "--create"), database);
     assert_eq!(shop(&site, "SELECT * FROM total"), "2");
+}
+
+#[test]
+fn a_restored_part_gives_no_revoked_access_back() {
+    let site = backed_up_shop();
+    let in_shop = format!("--target {}", shop_url(&site));
+    shop(
+        &site,
+        "REVOKE SELECT ON customer FROM bob; CREATE ROLE carl; ALTER TABLE customer OWNER TO carl;
+         ALTER TABLE customer SET (dbos.personal = 'mail,boss')",
+    );
+    site.run(&format!("governance purpose ads {in_shop}"));
+    shop(&site, "INSERT INTO governance.opt_out VALUES ('2', 'ads')");
+    let ended = site.output(&format!("{SHOP} --table customer --as old"));
+    let withheld = "not restored without --restore-access: GRANT SELECT";
+    assert!(ended.stderr.contains(withheld), "{ended:?}");
+    let readers = "SELECT string_agg(r, ' ') FROM unnest('{ann,bob,carl}'::text[]) r \
+        WHERE has_table_privilege(r, 'old', 'SELECT')";
+    assert_eq!(shop(&site, readers), "carl");
+    let marked = "SELECT count(*) FROM dbos.personal_tables WHERE 'boss' = ANY (personal_columns)";
+    assert_eq!(shop(&site, marked), "2");
+
+    site.run(&format!("{SHOP} --as earlier"));
+    let may_connect = "SELECT has_database_privilege('bob', 'earlier', 'CONNECT')::text";
+    assert_eq!(shop(&site, may_connect), "false");
+    site.sql("default", "ALTER DATABASE shop RENAME TO later");
+    site.sql("default", "ALTER DATABASE earlier RENAME TO shop");
+    assert_eq!(shop(&site, marked), "1");
+    assert_eq!(
+        shop(&site, &format!("SET dbos.purpose = ads; {MAILS}")),
+        "a-c"
+    );
 }
 
 #[test]
@@ -121,7 +153,8 @@ fn an_erasure_that_only_the_running_cluster_knows_is_repeated() {
     site.sql("default", "DROP ROLE ann, bob");
     site.sql("default", "CREATE DATABASE shop");
     shop(&site, include_str!("partial.sql"));
-    site.run(&format!("forget 2 --yes --target {}", shop_url(&site)));
+    let forget = "forget 2 --yes --skip-unreached-backups --target";
+    site.run(&format!("{forget} {}", shop_url(&site)));
     site.run("backup restore moved --database shop --table customer --replace");
     assert_eq!(shop(&site, MAILS), "a-c");
 }

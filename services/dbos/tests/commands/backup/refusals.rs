@@ -153,7 +153,7 @@ fn a_purge_from_before_a_restore_spares_the_restored_rows() {
         .remove(0);
     let mut env = kernel_db::partition::TxnEnv {
         wall_us: 0,
-        seed: 0,
+        random: 0.into(),
         partition: 0,
         partitions: 1,
         budget: kernel_db::partition::Budget::new(1000),

@@ -191,7 +191,10 @@ impl FileWriters {
             threads: Vec::new(),
         };
         writers.add(cluster, "dbos-released", "released");
-        writers.add(cluster, "dbos", "unmigrated");
+        let point = writers.dir.path().to_str().unwrap();
+        let unmigrated = cluster.dbos(&["fs", "mount", "--background", point]);
+        let refusal = unmigrated.unwrap_err().to_string();
+        assert!(refusal.contains("finish the upgrade"), "{refusal}");
         writers
     }
 
@@ -292,6 +295,15 @@ fn assert_large_queries_agree(cluster: &LocalCluster) {
     }
 }
 
+/// Grants `SELECT` on a new table to a new role. Returns the role's read of the time before that.
+fn grant_later(cluster: &LocalCluster, name: &str) -> String {
+    let create = format!("CREATE USER {name}; CREATE TABLE {name} AS SELECT 1 AS k");
+    sql(cluster, 1, &create).unwrap();
+    let stamp = &sql(cluster, 1, "SELECT stamp FROM dbos.clock").unwrap()[0]["stamp"];
+    sql(cluster, 1, &format!("GRANT SELECT ON {name} TO {name}")).unwrap();
+    format!("SET SESSION AUTHORIZATION {name}; SET dbos.as_of = '{stamp}'; SELECT k FROM {name}")
+}
+
 #[test]
 #[ignore = "needs the last release, which make test-long builds"]
 fn long_a_cluster_of_the_last_release_upgrades_under_load() {
@@ -317,6 +329,7 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
             SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x (a, b)";
         sql(&cluster, 1, create).unwrap();
         assert_eq!(sql(&cluster, 3, view).unwrap()[0]["n"], 3);
+        let undated = grant_later(&cluster, "undated");
 
         with_released(&cluster, &["cluster", "restart", "2"]);
         keep_working(&told);
@@ -324,6 +337,12 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
 
         cluster.dbos(&["cluster", "restart", "--rolling"]).unwrap();
         assert_versions(&cluster, [new; 3]);
+        let dated = grant_later(&cluster, "dated");
+        for node in 1..=3 {
+            assert_eq!(sql(&cluster, node, &undated).unwrap().len(), 1);
+            let refused = sql(&cluster, node, &dated).unwrap_err().to_string();
+            assert!(refused.contains("permission denied"), "{refused}");
+        }
         assert_large_commits_reach_all_nodes(&cluster, "upgraded");
         assert_unnested_keys_reach_their_partitions(&cluster, "after_switch");
         cluster.dbos(&["up", "--no-dashboard"]).unwrap();

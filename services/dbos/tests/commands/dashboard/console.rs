@@ -16,7 +16,7 @@ fn the_console_works_on_the_kernel() {
     server
         .dashboard
         .post("console", unknown)
-        .fails(422, "there is no database mistyped");
+        .fails(422, "does not exist");
     for sql in [
         "SELECT dbos_provenance_ack('c', 0, 0)",
         "SELECT pg_terminate_backend(pg_backend_pid())",

@@ -47,6 +47,7 @@ fn present_cases(table_oid: &str) -> Vec<Case> {
         ("branches/list", json!(["0"]), json!({"name": "trial", "owner": "dbos"})),
         ("branches/schema", json!(["rehearsal"]), json!({"object": "table fresh"})),
         ("branches/conflicts", json!(["rehearsal", "0"]), json!({"reason": "the trunk has created it", "base_row": null})),
+        ("branches/inputs", json!(["rehearsal", "0"]), json!({"table_name": "public.observed"})),
         ("branches/tables", json!(["trial", "0"]), json!({"inserted": 1, "deleted": 0})),
         ("branches/rows", json!(["trial", table_oid, "0"]), json!({"action": "insert"})),
         ("branches/files", json!(["trial", "0"]), json!({"path": "/docs/a.txt", "action": "modified"})),

@@ -94,7 +94,7 @@ fn the_restore_of_an_older_backup_repeats_the_erasure() {
     let site = started("--nodes 1 --partitions 2");
     site.run("backup create away --pace 100");
     std::fs::rename(site.path("away"), site.path("moved")).unwrap();
-    let report = site.json("forget 7 --yes --timeout 5m");
+    let report = site.json("forget 7 --yes --timeout 5m --skip-unreached-backups");
     let updated = [0, 1].map(|n| report["backups"][n]["updated"].as_bool().unwrap());
     assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
     assert_eq!(updated, [false, true], "{report}");
@@ -207,7 +207,8 @@ fn a_snapshot_loses_the_values_of_renamed_and_dropped_columns() {
          ALTER TABLE person SET (dbos.subject = id, dbos.personal = address);
          DROP TABLE gone",
     );
-    let report = site.run("forget 7 --yes --timeout 5m --json");
+    site.refused("forget 7 --yes", 1, "holds the dropped table public.gone");
+    let report = site.run("forget 7 --yes --timeout 5m --json --keep-uncertain");
     let unsearched = r#""unsearched":[{"snapshot":"old","table":"public.gone"}]"#;
     assert!(report.contains(unsearched), "{report}");
     assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
@@ -216,4 +217,37 @@ fn a_snapshot_loses_the_values_of_renamed_and_dropped_columns() {
     assert_eq!(rows(&site, DEFAULT, erasures), "7");
     let all = "SELECT concat(id, mail, copied, town) FROM a ORDER BY id";
     assert_eq!(rows(&site, DEFAULT, all), "7Oslo;8mcRome");
+}
+
+#[test]
+fn a_dropped_table_keeps_its_last_marks_and_a_missing_store_is_a_failure() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    site.sql(
+        DEFAULT,
+        "CREATE TABLE a (id int PRIMARY KEY, mail text, low text GENERATED ALWAYS AS (lower(mail)) STORED);
+         INSERT INTO a VALUES (7, 'FORGOTTEN'), (8, 'M')",
+    );
+    site.run("snapshot create old");
+    site.run("backup create b --pace 100");
+    site.run("governance mark a --subject id --personal mail");
+    site.sql(DEFAULT, "ALTER TABLE a RENAME TO z; DROP TABLE z");
+    site.refused("forget 007 --yes", 2, "spell it 7");
+
+    // An unmounted disk leaves no directory, or an empty one.
+    std::fs::rename(site.path("b"), site.path("away")).unwrap();
+    site.refused("forget 7 --yes", 1, "lacks the erasure");
+    std::fs::create_dir(site.path("b")).unwrap();
+    site.refused("forget 7 --yes", 1, "lacks the erasure");
+    std::fs::rename(site.path("away"), site.path("b")).unwrap();
+    site.run("forget 7 --yes");
+    assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
+
+    let all = "SELECT concat(id, mail, low) FROM a ORDER BY id";
+    site.run("branch create look --from old");
+    let look = site.url(DEFAULT, 1, "dbos", "dbos@look");
+    let found = site.0.dbos(&["sql", "--csv", "--target", &look, "-c", all]);
+    assert_eq!(found, "concat\n7\n8Mm\n");
+    site.run("cluster up --name copy --nodes 1 --partitions 1");
+    site.run("backup restore b --name copy");
+    assert_eq!(rows(&site, "copy", all), "7;8Mm");
 }

@@ -37,7 +37,49 @@ fn a_purpose_withholds_the_values_of_those_who_opted_out() {
     let site = started();
     no_query_with_a_purpose_sees_a_withheld_value(&site);
     a_write_with_a_purpose_neither_reveals_nor_destroys_a_value(&site);
+    generated_columns_and_dumps_have_the_marks(&site);
     opt_outs_are_private_and_refuse_a_misspelling(&site);
+}
+
+fn generated_columns_and_dumps_have_the_marks(site: &Site) {
+    site.sql(
+        DEFAULT,
+        r#"CREATE TABLE member ("E mail" text, low text GENERATED ALWAYS AS (lower("E mail")) STORED, id int);
+           ALTER TABLE member SET (dbos.subject = id, dbos.personal = '"E mail"');
+           ALTER TABLE member ADD known bool NOT NULL GENERATED ALWAYS AS ("E mail" IS NOT NULL) STORED,
+               ADD twice int GENERATED ALWAYS AS (2 * id) STORED;
+           INSERT INTO member ("E mail", id) VALUES ('A', 1), ('B', 2)"#,
+    );
+    let members = for_ads("SELECT m::text FROM member m ORDER BY id");
+    assert_eq!(rows(site, DEFAULT, &members), "(A,a,1,t,2);(,,2,,4)");
+    let keyed = "ALTER TABLE member ADD PRIMARY KEY (low)";
+    site.sql_fails(DEFAULT, keyed, "cannot be generated from a personal column");
+
+    site.sql(DEFAULT, "CREATE DATABASE copy");
+    let url = |database| site.url(DEFAULT, 1, "dbos", database);
+    let postgres = testkit::postgres(&[]);
+    dump("-t member", &url("dbos"), &postgres.url());
+    dump("-t member", &postgres.url(), &url("copy"));
+    dump("-n governance", &url("dbos"), &url("copy"));
+    let copied = site
+        .0
+        .dbos(&["sql", "--json", "--target", &url("copy"), "-c", &members]);
+    assert!(
+        copied.contains("(A,a,1,t,2)") && copied.contains("(,,2,,4)"),
+        "{copied}"
+    );
+}
+
+/// Loads a dump of some objects into another database.
+#[track_caller]
+fn dump(objects: &str, from: &str, to: &str) {
+    let line = format!("pg_dump -xO {objects} $0 | psql -qX -v ON_ERROR_STOP=1 $1");
+    let programs = testkit::postgres_programs();
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    let mut bash = std::process::Command::new("bash");
+    bash.args(["-o", "pipefail", "-c", &line, from, to]);
+    let output = bash.env("PATH", path).output().unwrap();
+    assert!(output.status.success(), "{line}: {output:?}");
 }
 
 fn no_query_with_a_purpose_sees_a_withheld_value(site: &Site) {

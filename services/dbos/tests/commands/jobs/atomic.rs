@@ -17,6 +17,13 @@ head -c 300000 /dev/zero >> "$DBOS_FILES/$DBOS_JOB_ID/large"
 psql -qc "SELECT mq.send('q', '$DBOS_JOB_ID')"
 "#;
 
+const ADD_ROW_AND_FILE: &str = r#"import os, subprocess, sys
+job, task = os.environ["DBOS_JOB_ID"], os.environ["DBOS_TASK_INDEX"]
+subprocess.run(["psql", "-Xqc", f"INSERT INTO result VALUES ({task})"], check=True)
+with open(f"{sys.argv[1]}/{job}-{task}", "w") as result:
+    result.write(task)
+"#;
+
 #[test]
 fn effects_commit_with_the_success() {
     if has_fuse() {
@@ -34,6 +41,39 @@ fn long_effects_commit_with_the_success_on_three_nodes() {
 fn the_locks_of_a_program_hold_in_an_atomic_job() {
     if has_fuse() {
         Site::up(SMALL).play("atomic_locks");
+    }
+}
+
+#[test]
+fn a_task_is_serializable_and_a_review_holds_its_followers() {
+    if has_fuse() {
+        Site::up(SMALL).play("atomic_isolation");
+    }
+}
+
+/// Python lists the directory of its script when it imports a module.
+#[test]
+#[ignore = "make test-long"]
+fn long_two_hundred_python_tasks_finish_in_few_attempts() {
+    let site = Site::up("");
+    site.write("task.py", ADD_ROW_AND_FILE);
+    site.ok("sql -c 'CREATE TABLE result (task int)'");
+    site.sh("dbos fs mkdir /app; dbos fs mkdir /app/out; dbos fs put - /app/task.py < task.py");
+    for (directory, attempts_max) in [("out", 200), (".", 300)] {
+        let job = site.submit(&format!(
+            "--atomic --array 1-200 --cwd /run/dbos-task/files/app -- /usr/bin/python3 task.py {directory}"
+        ));
+        site.ok(&format!("job wait {job}"));
+        let counts = &site.rows(&format!(
+            "sql -c \"SELECT (SELECT count(*) FROM sched.attempt WHERE job_id = {job}) AS attempts, \
+             (SELECT count(*) FROM fs.files WHERE name LIKE '{job}-%') AS files, count(*) AS added FROM result\""
+        ))[0];
+        assert!(counts["files"] == 200 && counts["added"] == 200, "{counts}");
+        assert!(
+            counts["attempts"].as_i64().unwrap() <= attempts_max,
+            "{counts}"
+        );
+        site.ok("sql -c 'DELETE FROM result'");
     }
 }
 

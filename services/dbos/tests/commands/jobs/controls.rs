@@ -9,7 +9,7 @@ impl Site {
         let site = Self::installed(1, "install");
         let workers = [1, 2].map(|n| {
             let mut command = site.command(&format!(
-                "worker --worker-name n{n} --cpus 4 --memory 4G --resource gpu=2"
+                "worker --worker-name n{n} --cpus 4 --memory 4G --resource gpu=2 --label gpu=t{n}"
             ));
             let worker = Process(command.spawn().unwrap());
             testkit::wait_until("the worker has joined", || {

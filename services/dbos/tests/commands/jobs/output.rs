@@ -1,4 +1,4 @@
-//! `dbos run` succeeds only if its standard output is what one run of the command has written.
+//! `dbos run` and `dbos job logs` succeed only if their standard output is what one run of the command has written.
 
 use super::Site;
 
@@ -26,6 +26,12 @@ fn repeated_output_is_a_failure(site: &Site) {
     ] {
         assert!(ended.stderr.contains(message), "{ended:?}");
     }
+    let job = site.rows("job list")[0]["job_id"].clone();
+    site.assert_fails(&format!("job logs {job}"), 1, "--attempt N");
+    assert_eq!(
+        site.ok(&format!("job logs {job} --attempt 2")),
+        "row1\nrow2\n"
+    );
     site.ok(&format!("run --allow-inexact-output {flaky}"));
     site.sh(&format!("dbos run {flaky} >/dev/null"));
     site.ok(&format!("run --output rows {flaky}"));
@@ -40,6 +46,10 @@ fn large_output_goes_to_a_file(site: &Site) {
     site.ok("run --output zeros -- head -c 20000000 /dev/zero");
     assert_eq!(site.path("zeros").metadata().unwrap().len(), 20_000_000);
     site.assert_fails("run --array 1-2 --output shared -- true", 2, "%a");
+    site.sh("dbos run -- head -c 18000000 /dev/zero >/dev/null");
+    let job = site.rows("job list")[0]["job_id"].clone();
+    site.assert_fails(&format!("job logs {job} --grep a"), 1, "was truncated");
+    site.sh(&format!("dbos job logs {job} > cut && exit 1; [ $? = 1 ]"));
     let noisy = site.run("run -- sh -c 'head -c 18000000 /dev/zero >&2; echo result'");
     assert_eq!((noisy.code, &*noisy.stdout), (Some(0), "result\n"));
     assert!(noisy.stderr.contains("standard error truncated"));

@@ -314,12 +314,13 @@ fn a_task_is_refused_where_linux_has_no_user_namespaces() {
 fn a_sandboxed_service_has_its_port_and_its_health_checks() {
     let site = Site::new(1);
     let _worker = site.worker("");
-    let serve = "psql $DBOS_DATABASE_URL -Atc \"SELECT 42\" > index.html; exec /usr/bin/python3 -m http.server -b 127.0.0.1 $PORT";
+    let serve = "cd /tmp; psql $DBOS_DATABASE_URL -Atc \"SELECT 42\" > index.html; exec /usr/bin/python3 -m http.server -b 127.0.0.1 $PORT";
     for (name, health) in [
         ("a", "--health-tcp"),
         ("b", "--health-http /"),
         ("c", "--health-cmd 'grep 42 /tmp/index.html'"),
     ] {
+        site.ok(&format!("sql -c 'CREATE DATABASE {name}_dbos_sys'"));
         site.ok(&format!(
             "service create {name} --sandbox {health} -- sh -c '{serve}'"
         ));

@@ -27,7 +27,14 @@ fn values_are_read_as_sbatch_reads_them(site: &Site) {
         ("-n 8 --ntasks-per-node=2", "/cpus", json!(8)),
         ("--gpus=2 --cpus-per-gpu=3", "/cpus", json!(6)),
         ("--gres=tmp:10G", "/resources", json!({"tmp": 10_u64 << 30})),
-        ("--gres=gpu:a:1,gpu:b:2", "/resources", json!({"gpu": 3})),
+        ("--gres=gpu:a:1,gpu:2", "/resources", json!({"gpu": 3})),
+        (
+            "--gres=gpu:h100 -C ssd",
+            "/labels",
+            json!(["ssd", "gpu=h100"]),
+        ),
+        ("--gpus-per-task=h100:2", "/labels", json!(["gpu=h100"])),
+        ("--comment=hi", "/comment", json!("hi")),
         ("--gres=none", "/resources", Value::Null),
         ("--time=00:90:00", "/time_limit_s", json!(5400)),
         ("-t 1:60:00", "/time_limit_s", json!(7200)),
@@ -68,7 +75,9 @@ fn what_cannot_be_honoured_is_refused_or_named(site: &Site) {
         ("--begin=3600", 2, "now+3600"),
         ("--cpus=2", 2, "ambiguous"),
         ("-A lab", 0, "#SBATCH -A is not supported"),
-        ("--job-name=my job", 0, "\"job\" is neither an option"),
+        ("--arry=1-3", 2, "--arry=1-3: sbatch has no such option"),
+        ("-N 4", 2, "use `sbatch`"),
+        ("--job-name=my job", 2, "\"job\" is neither an option"),
     ] {
         script(site, directives, "");
         site.assert_fails("job submit s.sh", code, message);

@@ -21,8 +21,7 @@ fn matches(pattern: &str, text: &str) -> bool {
 /// Each sandboxed task warns of the directory and the environments that it has only inherited. They
 /// depend on the machine, so only a step that expects such a warning sees them.
 fn without_sandbox_warnings(expected: &str, found: &str) -> String {
-    let is_warning =
-        |line: &&str| line.contains("the sandbox lacks") && line.ends_with("grants it\n");
+    let is_warning = |line: &&str| line.contains("the sandbox lacks") && line.contains(", so ");
     let shows_them = expected.contains("the sandbox lacks");
     let lines = found.split_inclusive('\n');
     lines

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use testkit::Home;
 
@@ -23,36 +23,51 @@ fn remaining(home: &Home) -> String {
 }
 
 #[test]
-fn piped_answers_decide_what_is_destroyed() {
-    for (flags, input, code, kept) in [
-        ("--name=a", "n\n", 0, "abc"),
-        ("--name=a", "no", 0, "abc"),
-        ("--name=a", "\n", 0, "abc"),
-        ("--name=a", "maybe\n", 2, "abc"),
-        ("--name=a", "YES\r\n", 0, "bc"),
-        ("--name=a", "", 0, "bc"),
-        ("--all", "n\n", 0, "abc"),
-        ("--all", "n\ny\n", 0, "ac"),
-        ("--all", "y\n", 0, ""),
-        ("--all", "", 0, ""),
-    ] {
-        let home = three_clusters();
-        let mut command = home.command(&["cluster", "destroy", flags]);
-        let mut destroy = command.stdin(Stdio::piped()).spawn().unwrap();
-        let mut stdin = destroy.stdin.take().unwrap();
-        stdin.write_all(input.as_bytes()).unwrap();
-        drop(stdin);
-        assert_eq!(destroy.wait().unwrap().code(), Some(code), "{input:?}");
-        assert_eq!(remaining(&home), kept, "{flags} with {input:?}");
+fn without_a_terminal_only_the_flag_is_consent() {
+    let home = three_clusters();
+    for flag in ["--name=a", "--all"] {
+        let closed = home.output(&["cluster", "destroy", flag]);
+        assert_eq!(closed.code, Some(2), "{closed:?}");
+        assert!(closed.stderr.contains("cluster a: "), "{closed:?}");
+        assert!(closed.stderr.contains("pass --yes"), "{closed:?}");
+
+        let mut command = home.command(&["cluster", "destroy", flag]);
+        let mut silent = command.stdin(Stdio::piped()).spawn().unwrap();
+        let _open = silent.stdin.take();
+        assert_eq!(silent.wait().unwrap().code(), Some(2));
     }
+    let both = home.output(&["cluster", "destroy", "--all", "--name=a", "--yes"]);
+    assert_eq!(both.code, Some(2), "{both:?}");
+    assert_eq!(remaining(&home), "abc");
+
+    let mut command = home.command(&["cluster", "destroy", "--yes"]);
+    let destroyed = command.env("DBOS_CLUSTER_URL", "b").status().unwrap();
+    assert!(destroyed.success());
+    assert_eq!(remaining(&home), "ac");
 }
 
 #[test]
-fn a_script_whose_input_stays_open_and_silent_does_not_hang() {
-    let home = three_clusters();
-    let mut command = home.command(&["cluster", "destroy", "--all"]);
-    let mut destroy = command.stdin(Stdio::piped()).spawn().unwrap();
-    let _open = destroy.stdin.take();
-    assert!(destroy.wait().unwrap().success());
-    assert_eq!(remaining(&home), "");
+fn at_a_terminal_only_a_yes_destroys() {
+    for (flag, input, code, kept) in [
+        ("--name=a", "n\n", 1, "abc"),
+        ("--name=a", "\n", 1, "abc"),
+        // Ctrl-D.
+        ("--name=a", "\x04", 1, "abc"),
+        ("--name=a", "YES\n", 0, "bc"),
+        ("--all", "n\ny\nmaybe\n", 1, "ac"),
+    ] {
+        let home = three_clusters();
+        let line = format!("{} cluster destroy {flag}", env!("CARGO_BIN_EXE_dbos"));
+        let mut terminal = Command::new("script");
+        terminal.args(["-qec", &line, "/dev/null"]);
+        terminal.envs(home.environment()).stdout(Stdio::piped());
+        let mut destroy = terminal.stdin(Stdio::piped()).spawn().unwrap();
+        let mut keyboard = destroy.stdin.take().unwrap();
+        keyboard.write_all(input.as_bytes()).unwrap();
+        let ended = destroy.wait_with_output().unwrap();
+        let shown = String::from_utf8_lossy(&ended.stdout);
+        assert!(shown.contains("cluster a: destroy"), "{shown}");
+        assert_eq!(ended.status.code(), Some(code), "{input:?}: {shown}");
+        assert_eq!(remaining(&home), kept, "{flag} with {input:?}");
+    }
 }

@@ -59,6 +59,9 @@ fn commands_try_the_next_node_while_a_silent_one_is_still_pending() {
     let home = Home::new();
     run(&home, "cluster up --nodes 2 --partitions 1");
     run(&home, "down");
+    // A silent node still has its data open. Other listeners are refused.
+    let lock = std::fs::File::open(home.path().join("dbos/default/node-1/data/LOCK")).unwrap();
+    lock.lock().unwrap();
     let bind = |n| TcpListener::bind(("127.0.0.1", home.port() + n)).unwrap();
     let nodes = [0, 1].map(bind);
     for args in [&["sql", "-c", "SELECT 1"][..], &["fs", "ls"]] {

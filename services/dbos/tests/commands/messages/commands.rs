@@ -70,9 +70,10 @@ fn a_consumer_acknowledges_retries_extends_and_takes_its_command_along(sh: &Shel
         1,
         "cannot run ./missing",
     );
-    let output =
-        sh.ok("dbos queue consume q --drain -- 'read -r m; echo $m $DBOS_DELIVERY; [ $m = good ]'");
-    assert_eq!(output, "good 1\nbad 1\nbad 2\n");
+    let consume =
+        "dbos queue consume q --drain -- 'read -r m; echo $m $DBOS_DELIVERY; [ $m = good ]'";
+    sh.fails(&format!("{consume} > output"), 1, "of q have failed");
+    assert_eq!(sh.read("output"), "good 1\nbad 1\nbad 2\n");
     assert_eq!(sh.json("dbos queue peek q --dead")["text"], "bad");
 
     sh.ok("dbos queue send q slow");
@@ -128,7 +129,7 @@ fn topics_are_followed_shared_replayed_and_asked(sh: &Shell) {
     );
     sh.fails("dbos topic request upper x --timeout 50ms", 5, "no reply");
     let unheard =
-        sh.json("dbos topic subscribe upper --group u --limit 1 --json -- sh -c 'exit 1' --");
+        sh.json("! dbos topic subscribe upper --group u --limit 1 --json -- sh -c 'exit 1' --");
     assert_eq!(unheard["outcome"], "retried");
     assert_eq!(sh.json("dbos queue purge sub:u")["purged"], 1);
     let _responders = [

@@ -3,7 +3,7 @@
 mod batches;
 mod commands;
 mod faults;
-mod missed;
+mod losses;
 
 use std::path::Path;
 use std::process::{Child, Command};

@@ -86,7 +86,7 @@ fn events_name_the_workflow_and_not_the_job_that_started_the_cluster() {
 fn a_cluster_that_a_task_starts_does_not_act_for_its_job(system: &System) {
     system.sh("dbos run -- true");
     let jobs = "SELECT DISTINCT job = '9/9' IS TRUE FROM dbos.provenance_events \
-                WHERE table_name = 'sched.attempt'";
+                WHERE table_name = 'sched.attempt' AND kind = 'insert'";
     assert_eq!(system.sql(jobs), ["f"]);
 }
 

@@ -64,7 +64,7 @@ fn capture_is_turned_on_and_off() {
     shell.fails("dbos provenance who row:note:1", 1, "dbos install");
     shell.ok("dbos provenance install");
     assert_eq!(
-        shell.json("dbos provenance who row:note:1")["action"],
+        shell.json("dbos provenance who row:note:1 --partial")["action"],
         "write"
     );
     for (command, code, message) in [
@@ -106,6 +106,6 @@ fn a_consumer_gets_each_event_and_none_is_acknowledged_unprinted() {
     let mut followed = ids(&shell.read("followed"));
     followed.sort_unstable();
     assert_eq!(followed, Vec::from_iter(5..=1205));
-    shell.ok("dbos provenance drop-consumer audit");
+    shell.ok("dbos provenance rm-consumer audit");
     assert_eq!(shell.json("dbos provenance status")["consumers"], json!([]));
 }

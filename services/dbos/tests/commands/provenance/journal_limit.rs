@@ -118,25 +118,19 @@ fn undo_refuses_only_for_the_actors_own_missing_events() {
         1,
         "dan turned the capture of public.paused off",
     );
-    let of_another = site.run(&undo("bob"));
-    assert!(
-        of_another.contains("note: dan turned the capture"),
-        "{of_another}"
-    );
+    site.refused(&undo("bob"), 1, "public.paused (until 2");
+    site.run(&undo("bob --table early"));
 }
 
 #[test]
-fn a_question_warns_of_gaps_without_a_scan_of_the_journal() {
+fn a_question_refuses_a_period_with_a_gap() {
     let site = small_journal_with("provenance_when_full = 'gap'");
     site.run("install");
     site.sql(DEFAULT, "SELECT dbos_provenance_ack('peek', 0, 0)");
-    let warning = || {
-        let ended = site.output("provenance who table:public.pad");
-        assert_eq!(ended.code, Some(0), "{ended:?}");
-        ended.stderr
-    };
+    site.sql(DEFAULT, "ALTER TABLE pad SET (dbos.provenance = 'reads')");
+    let question = "provenance who table:public.pad";
     pad(&site, 600);
-    assert!(!warning().contains("incomplete"));
+    site.run(question);
 
     pad(&site, 600);
     let lost = || {
@@ -146,13 +140,7 @@ fn a_question_warns_of_gaps_without_a_scan_of_the_journal() {
         )
     };
     wait_until("a gap", || !lost().is_null());
-    let expected = format!("incomplete: {} events of the period", lost());
-    assert!(warning().contains(&expected), "{expected}: {}", warning());
-
-    let was_called = |function: &str| {
-        let sql = format!("SELECT count(*) > 0 FROM pg_stat_statements WHERE query ~ '{function}'");
-        site.value(DEFAULT, &sql)
-    };
-    assert_eq!(was_called("dbos_provenance_lost"), true);
-    assert_eq!(was_called("dbos_provenance_between"), false);
+    let expected = format!("incomplete, because {} events of the period", lost());
+    site.refused(question, 1, &expected);
+    site.run(&format!("{question} --partial"));
 }

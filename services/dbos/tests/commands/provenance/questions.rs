@@ -141,6 +141,7 @@ fn lineage(shell: &Shell) {
     }
     assert_eq!(edges(shell, "downstream /secret --within 1us"), chain[..1]);
     let cut = shell.run("dbos provenance downstream /secret --depth 2");
+    assert_eq!(cut.code, Some(1));
     assert!(cut.stderr.contains("stopped at depth 2"), "{cut:?}");
     assert!(cut.stdout.contains(&message) && !cut.stdout.contains("job:0/2"));
     shell.fails(
@@ -286,9 +287,68 @@ fn the_past(shell: &Shell, before: &str) {
 fn questions_respect_roles_renames_and_rollbacks() {
     let shell = &up();
     a_role_learns_only_about_its_tables_and_bad_subjects_are_refused(shell);
+    sql(shell, r#"DROP TABLE "a:b", hidden, plain"#);
     lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader(shell);
     lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files(shell);
+    unrecorded_reads_and_writes_are_refused(shell);
     a_time_that_a_rollback_has_undone_is_refused(shell);
+}
+
+fn unrecorded_reads_and_writes_are_refused(shell: &Shell) {
+    sql(
+        shell,
+        "CREATE TABLE pay (id int PRIMARY KEY, n int) WITH (dbos.provenance = 'write_data');
+         INSERT INTO pay VALUES (1, 1)",
+    );
+    let export = "dbos run -- sh -c 'dbos sql -c \"TABLE pay\" | dbos fs put --force - /export'";
+    shell.ok(export);
+    let ask = |question: &str| format!("dbos provenance {question}");
+    let level = "not recorded: public.pay (level write_data)";
+    for question in [
+        "leak table:pay /export",
+        "downstream row:pay:1",
+        "upstream /export",
+        "who table:pay",
+        "who job:3",
+    ] {
+        shell.fails(&ask(question), 1, level);
+        shell.ok(&ask(&format!("{question} --partial")));
+    }
+    let rights = "SELECT * FROM provenance.check_rights('file:dbos:/export', 'press')";
+    refused(shell, rights, level);
+    sql(shell, &format!("SET provenance.partial = on; {rights}"));
+    shell.ok(&ask("enable pay --level reads"));
+    shell.fails(&ask("leak table:pay /export"), 1, "public.pay (until 2");
+    let since = now(shell);
+    shell.ok(export);
+    await_read(shell, "job:0/4", r#"row:public.pay:{"id": 1}"#);
+    assert_eq!(edges(shell, "leak table:pay /export").len(), 2);
+    let downstream = format!("downstream table:pay --since '{since}'");
+    assert_eq!(edges(shell, &downstream).len(), 2);
+    sql(shell, "CREATE TABLE relay (n int)");
+    shell.fails(&ask(&downstream), 1, "public.relay (not captured)");
+
+    let as_of = |moment: &str| {
+        format!("SELECT content->>'n' FROM provenance.table_as_of('pay', '{moment}')")
+    };
+    for (change, cause) in [
+        (
+            "ALTER TABLE pay RESET (dbos.provenance); UPDATE pay SET n = 2;
+             ALTER TABLE pay SET (dbos.provenance = 'write_data')",
+            "captured only since",
+        ),
+        ("ALTER TABLE pay ALTER n TYPE int USING n + 1", "altered at"),
+    ] {
+        let before = now(shell);
+        sql(shell, change);
+        refused(shell, &as_of(&before), cause);
+    }
+    let before = now(shell);
+    sql(
+        shell,
+        "SET dbos.job = '0/9'; GRANT SELECT ON pay TO reader; UPDATE pay SET n = 9",
+    );
+    check(shell, &as_of(&before), &["3"]);
 }
 
 fn a_time_that_a_rollback_has_undone_is_refused(shell: &Shell) {
@@ -398,11 +458,15 @@ fn a_role_learns_only_about_its_tables_and_bad_subjects_are_refused(shell: &Shel
         r#"CREATE TABLE "a:b" (name text, n int4, PRIMARY KEY (name, n)) WITH (dbos.provenance = 'writes');
            CREATE TABLE hidden (id int4 PRIMARY KEY) WITH (dbos.provenance = 'writes');
            CREATE TABLE plain (id int4 PRIMARY KEY);
-           INSERT INTO "a:b" VALUES ('x:y', 1); INSERT INTO hidden VALUES (1);
-           CREATE ROLE reader LOGIN; GRANT SELECT ON "a:b" TO reader"#,
+           CREATE ROLE reader LOGIN; GRANT SELECT ON "a:b" TO reader;
+           INSERT INTO "a:b" VALUES ('x:y', 1); INSERT INTO hidden VALUES (1)"#,
     );
     for key in ["x:y,1", r#"{"name":"x:y","n":1}"#] {
-        let who = ask(shell, &format!(r#"who 'row:"a:b":{key}'"#), &["action"]);
+        let who = ask(
+            shell,
+            &format!(r#"who 'row:"a:b":{key}' --partial"#),
+            &["action"],
+        );
         assert_eq!(who, ["write"]);
     }
     let reader = format!(

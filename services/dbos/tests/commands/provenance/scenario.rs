@@ -54,7 +54,7 @@ fn edges(system: &System, question: &str) -> Vec<String> {
             .map(|f| edge[f].as_str().unwrap())
             .join(" ")
     };
-    let edges = system.json(&format!("dbos provenance {question}"));
+    let edges = system.json(&format!("dbos provenance {question} --partial"));
     edges.iter().map(describe).collect()
 }
 
@@ -120,7 +120,8 @@ fn a_leak_and_its_damage_are_found_reported_and_undone_while_nodes_die() {
     assert!(alert["amount"].as_i64().unwrap() >= 1000, "{alert}");
 
     assert_ne!(system.sql(DIGEST), intact);
-    system.sh("dbos provenance undo --job 2 --yes");
+    // The message that the job has acknowledged stays away.
+    system.sh("dbos provenance undo --job 2 --yes --partial");
     assert_eq!(system.sql(DIGEST), intact);
     assert_eq!(
         system.sql("SELECT owner FROM account WHERE id = 2000"),

@@ -1,14 +1,19 @@
 //! `dbos provenance undo`.
 
+use std::process::Command;
+
 use serde_json::Value;
 use testkit::{Ended, Home};
 
 /// A cluster without authentication, where every user is a superuser.
-struct Database(Home);
+struct Database(Home, Since);
+
+/// The time after the set-up, as `--since` takes it.
+type Since = String;
 
 impl Database {
     fn new(schema: &str, captured: &str) -> Self {
-        let database = Self(Home::new());
+        let mut database = Self(Home::new(), Since::new());
         let up = "cluster up --nodes 1 --partitions 2 --durability memory";
         database.0.dbos(&up.split(' ').collect::<Vec<_>>());
         database.sql("dbos", schema);
@@ -16,6 +21,8 @@ impl Database {
             let enable = format!("ALTER TABLE {table} SET (dbos.provenance = 'reads')");
             database.sql("dbos", &enable);
         }
+        let now = database.sql("dbos", "SELECT replace(clock_timestamp()::text, ' ', 'T')");
+        database.1 = now.lines().last().unwrap().into();
         database
     }
 
@@ -36,7 +43,7 @@ impl Database {
     }
 
     fn run(&self, flags: &str) -> Ended {
-        let line = format!("provenance undo --since 1h {flags}");
+        let line = format!("provenance undo --since {} {flags}", self.1);
         self.0.output(&line.split(' ').collect::<Vec<_>>())
     }
 
@@ -156,6 +163,7 @@ fn undo_follows_schema_changes_and_refuses_what_it_cannot_restore() {
         "TRUNCATE",
         "dropped",
         "--column v=name",
+        "changes of messages cannot be reverted",
     ] {
         db.refuses("--user mallory --yes", cause);
     }
@@ -216,10 +224,95 @@ fn a_workflow_is_reverted_without_the_others_of_its_job() {
         "SET dbos.workflow = 'b'; INSERT INTO t VALUES (2); DROP TABLE u",
     );
     assert_eq!(db.undo("--workflow a --yes")["reverts"], 1);
-    assert!(
-        db.run("--workflow b --yes")
-            .stderr
-            .contains("has been dropped")
+    db.refuses(
+        "--workflow b --yes",
+        "schema changes cannot be reverted: public.u",
     );
     assert_eq!(db.sql("dbos", "TABLE t"), "k\n2\n");
+}
+
+#[test]
+fn undo_names_each_change_without_events_and_reverts_nothing() {
+    let db = Database::new(
+        "CREATE TABLE kept (id int PRIMARY KEY, n int); CREATE TABLE plain (id int PRIMARY KEY, n int);
+         INSERT INTO kept VALUES (1, 100); INSERT INTO plain SELECT n, 0 FROM generate_series(1, 9) n;
+         CREATE FUNCTION bump(k int) RETURNS void LANGUAGE sql AS 'UPDATE plain SET n = n + 1 WHERE id = k';
+         CREATE ROLE clerk LOGIN; GRANT ALL ON kept TO clerk; CREATE ROLE app LOGIN SUPERUSER",
+        "kept",
+    );
+    db.sql("dbos", "CREATE DATABASE other");
+    let uncaptured = "writes without capture cannot be reverted: public.plain";
+    let changed = "schema changes cannot be reverted: public.";
+    let stays = [
+        ("UPDATE plain SET n = n + 30 WHERE id = 1", uncaptured),
+        ("SELECT bump(2)", uncaptured),
+        ("UPDATE plain SET n = n + 1", uncaptured),
+        ("INSERT INTO plain VALUES (10, 0)", uncaptured),
+        ("BEGIN; DELETE FROM plain WHERE id = 3; COMMIT", uncaptured),
+        (
+            "DO $$ BEGIN BEGIN PERFORM bump(4); RAISE 'no'; EXCEPTION WHEN others THEN END;
+                 PERFORM bump(4); END $$",
+            uncaptured,
+        ),
+        ("TRUNCATE plain", changed),
+        ("CREATE TABLE result AS SELECT 1 AS n", changed),
+        ("ALTER TABLE result ADD m int", changed),
+        ("DROP TABLE result", changed),
+        (
+            "CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 1'",
+            changed,
+        ),
+    ];
+    for (job, (sql, cause)) in (1..).zip(stays) {
+        db.sql(&format!("app/{job}"), sql);
+        db.sql(&format!("app/{job}"), "UPDATE kept SET n = n - 30");
+        db.refuses(&format!("--job {job} --dry-run"), cause);
+        db.refuses(&format!("--job {job} --yes"), cause);
+        assert_eq!(db.sql("dbos", "SELECT n FROM kept"), "n\n70\n", "{sql}");
+        assert_eq!(
+            db.undo(&format!("--job {job} --yes --partial"))["reverts"],
+            1
+        );
+    }
+    let app = format!("postgres://app@127.0.0.1:{}/dbos", db.0.port());
+    let copy = r"\copy plain FROM PROGRAM 'echo 30,0' CSV";
+    let copied = Command::new("psql")
+        .args(["-X", "-c", "SET dbos.job = '0/19'", "-c", copy, &app])
+        .output()
+        .unwrap();
+    assert!(copied.status.success(), "{copied:?}");
+    db.refuses("--job 19 --yes", uncaptured);
+    // Only the last of these leaves a change behind.
+    for sql in [
+        "BEGIN; INSERT INTO plain VALUES (1, 0); ROLLBACK",
+        "UPDATE plain SET n = 1 WHERE id = 99",
+        "CREATE TEMP TABLE t AS SELECT 1 AS n; UPDATE t SET n = 2",
+        "CREATE TABLE scratch (n int); INSERT INTO scratch VALUES (1); DROP TABLE scratch",
+        "UPDATE kept SET n = 0",
+    ] {
+        db.sql("app/20", sql);
+    }
+    let clerk = format!("--target postgres://clerk@127.0.0.1:{}/dbos", db.0.port());
+    db.refuses(
+        &format!("--job 20 --yes {clerk}"),
+        "were written: public.plain",
+    );
+    assert_eq!(db.undo("--job 20 --yes")["reverts"], 1);
+
+    let other = format!("postgres://app@127.0.0.1:{}/other", db.0.port());
+    let sql = "SET dbos.job = '0/21'; CREATE TABLE far (n int)";
+    db.0.dbos(&["sql", "--target", &other, "-c", sql]);
+    db.refuses(
+        "--job 21 --yes",
+        "the database other need an undo there: public.far",
+    );
+
+    // A user's statements leave no notes.
+    db.refuses("--user nobody --yes", "without capture: public.plain");
+    db.undo("--user nobody --yes --table kept");
+    db.sql(
+        "dbos",
+        "ALTER TABLE plain SET (dbos.provenance = 'write_data')",
+    );
+    db.refuses("--user nobody --yes", "public.plain (until 2");
 }

@@ -107,7 +107,11 @@ fn commands_match_the_python_library_on_the_kernel_and_find_its_database() {
     for (flags, code, message) in [
         (&[][..], 2, "`--database dbos --schema public` or"),
         (&["--schema", "public"], 1, "are too old"),
-        (&["-d", "mistyped"], 4, "there is no database mistyped"),
+        (
+            &["-d", "mistyped"],
+            4,
+            "database \"mistyped\" does not exist",
+        ),
         (&["-d", "sample_dbos_sys"], 0, ""),
     ] {
         let ended = home.output(&[&["workflow", "list"], flags].concat());

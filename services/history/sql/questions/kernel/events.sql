@@ -4,4 +4,5 @@ SELECT e.partition_id, e.position, coalesce(e.at, p.oldest_at, clock_timestamp()
 FROM dbos.provenance_partitions p
      LEFT JOIN unnest($2::int4[], $3::int8[]) c (id, drained) ON c.id = p.partition_id
      CROSS JOIN LATERAL dbos_provenance_feed(p.partition_id, coalesce(c.drained, 0), 2147483647) e
-WHERE e.lost IS NOT NULL OR (e.table_oid::int8 = $1::int8 AND e.kind <> 'read' AND e.database_name = current_database())
+WHERE e.lost IS NOT NULL OR (e.table_oid::int8 = $1::int8 AND e.database_name = current_database()
+    AND e.kind IN ('insert', 'update', 'delete', 'truncate'))

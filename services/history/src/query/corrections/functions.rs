@@ -5,7 +5,10 @@ use std::sync::Arc;
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, StringArray};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::compute::kernels::numeric;
-use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Float64Type, Int64Type, TimeUnit};
+use datafusion::arrow::datatypes::{
+    DataType, Decimal128Type, Field, FieldRef, Float64Type, Int64Type, IntervalMonthDayNanoType,
+    TimeUnit,
+};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
@@ -14,15 +17,21 @@ use datafusion::logical_expr::{
 
 use super::pattern;
 use crate::error::{SqlError, external};
+use crate::query::values::{DAY_MICROS, NUMERIC, exact_decimals};
 use crate::zone::{Zone, offset_in_arrow};
+
+const LENGTH: DataType = DataType::Decimal128(38, 0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// Integer arithmetic that fails on overflow.
     Checked(Operator),
-    Round {
-        halves_to_even: bool,
-    },
+    /// Rounds a half to the even number.
+    Round,
+    /// Converts text to a `numeric` without a precision, unless that would round it.
+    Numeric,
+    /// The nanoseconds of an interval, with 30 days in a month.
+    Length,
     /// Translates a pattern of `to_char`.
     Pattern,
     /// Returns its argument, unless Arrow has outdated rules for that time in its zone.
@@ -32,15 +41,22 @@ pub enum Kind {
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Function {
     kind: Kind,
-    /// The type of the result, to which it also casts its arguments.
+    /// The type to which it casts its arguments.
     data_type: DataType,
+    result: DataType,
     signature: Signature,
 }
 
 impl Kind {
     pub fn call(self, data_type: DataType, arguments: Vec<Expr>) -> Expr {
+        let result = match self {
+            Self::Numeric => NUMERIC,
+            Self::Length => LENGTH,
+            _ => data_type.clone(),
+        };
         let function = Function {
             kind: self,
+            result,
             data_type,
             signature: Signature::any(arguments.len(), Volatility::Immutable),
         };
@@ -54,7 +70,9 @@ impl ScalarUDFImpl for Function {
             Kind::Checked(Operator::Plus) => "checked_add",
             Kind::Checked(Operator::Minus) => "checked_subtract",
             Kind::Checked(_) => "checked_multiply",
-            Kind::Round { .. } => "round_to_integer",
+            Kind::Round => "round_to_integer",
+            Kind::Numeric => "exact_numeric",
+            Kind::Length => "interval_length",
             Kind::Pattern => "strftime_pattern",
             Kind::CheckZone => "check_time_zone",
         }
@@ -65,13 +83,13 @@ impl ScalarUDFImpl for Function {
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(self.data_type.clone())
+        Ok(self.result.clone())
     }
 
     /// The rewritten expression must keep its nullability.
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
         let is_nullable = args.arg_fields.iter().any(|field| field.is_nullable());
-        let field = Field::new(self.name(), self.data_type.clone(), is_nullable);
+        let field = Field::new(self.name(), self.result.clone(), is_nullable);
         Ok(Arc::new(field))
     }
 
@@ -84,14 +102,18 @@ impl ScalarUDFImpl for Function {
             Kind::Checked(Operator::Plus) => numeric::add(first, &arrays[1])?,
             Kind::Checked(Operator::Minus) => numeric::sub(first, &arrays[1])?,
             Kind::Checked(_) => numeric::mul(first, &arrays[1])?,
-            Kind::Round { halves_to_even } => {
-                let round = if halves_to_even {
-                    f64::round_ties_even
-                } else {
-                    f64::round
-                };
+            Kind::Round => {
                 let numbers = first.as_primitive::<Float64Type>();
-                Arc::new(numbers.unary::<_, Float64Type>(round))
+                Arc::new(numbers.unary::<_, Float64Type>(f64::round_ties_even))
+            }
+            Kind::Numeric => exact_decimals(first.as_string(), &NUMERIC).map_err(external)?,
+            Kind::Length => {
+                let intervals = first.as_primitive::<IntervalMonthDayNanoType>();
+                let lengths = intervals.unary::<_, Decimal128Type>(|own| {
+                    let days = 30 * i128::from(own.months) + i128::from(own.days);
+                    days * 1000 * i128::from(DAY_MICROS) + i128::from(own.nanoseconds)
+                });
+                Arc::new(lengths.with_data_type(LENGTH))
             }
             Kind::Pattern => {
                 let patterns = first.as_string::<i32>().iter();

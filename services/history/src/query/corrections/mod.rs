@@ -3,17 +3,71 @@
 //! Each then gives the kernel's result, or fails.
 
 mod functions;
+mod intervals;
+mod numbers;
 mod pattern;
 
 use datafusion::arrow::datatypes::{DECIMAL256_MAX_PRECISION, DataType};
 use datafusion::common::DFSchema;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
-use datafusion::logical_expr::expr_rewriter::FunctionRewrite;
-use datafusion::logical_expr::{Expr, ExprSchemable, Operator, cast};
+use datafusion::logical_expr::expr_rewriter::{FunctionRewrite, NamePreserver};
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, cast};
 
+use super::values::NUMERIC;
 use functions::Kind;
+
+/// The corrections that change types, or need to know the node of the plan. They run before
+/// DataFusion's analysis, which applies [`Corrections`].
+pub fn correct_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let mut is_changed = false;
+    let corrected = plan.transform_up_with_subqueries(|node| {
+        let node = correct_node(node)?;
+        is_changed |= node.transformed;
+        if is_changed {
+            return node.map_data(LogicalPlan::recompute_schema);
+        }
+        Ok(node)
+    })?;
+    Ok(corrected.data)
+}
+
+fn correct_node(mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let schema = merge_schema(&node.inputs());
+    intervals::check_node(&node, &schema)?;
+    if let LogicalPlan::Sort(sort) = &mut node {
+        for key in &mut sort.expr {
+            intervals::measure(vec![&mut key.expr], &schema);
+        }
+    }
+    let names = NamePreserver::new(&node);
+    node.map_expressions(|expr| {
+        let name = names.save(&expr);
+        let corrected = expr.transform_up(|mut part| {
+            intervals::check_expression(&part, &schema)?;
+            let is_changed = intervals::measure(intervals::compared(&mut part), &schema)
+                || numbers::widen(&mut part, &schema);
+            Ok(Transformed::new_transformed(part, is_changed))
+        })?;
+        Ok(corrected.update_data(|expr| name.restore(expr)))
+    })
+}
+
+/// If a type is unknown, DataFusion's own analysis reports the cause.
+fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
+    expr.get_type(schema).unwrap_or(DataType::Null)
+}
+
+/// The name and the arguments of an aggregate, also over a window.
+fn aggregate_mut(expr: &mut Expr) -> Option<(String, &mut [Expr])> {
+    match expr {
+        Expr::AggregateFunction(call) => Some((call.func.name().into(), &mut call.params.args)),
+        Expr::WindowFunction(call) => Some((call.fun.name().into(), &mut call.params.args)),
+        _ => None,
+    }
+}
 
 #[derive(Debug)]
 pub struct Corrections;
@@ -29,8 +83,7 @@ impl FunctionRewrite for Corrections {
         schema: &DFSchema,
         _: &ConfigOptions,
     ) -> Result<Transformed<Expr>> {
-        // If a type is unknown, DataFusion's own analysis reports the cause.
-        let type_of = |expr: &Expr| expr.get_type(schema).unwrap_or(DataType::Null);
+        let type_of = |expr: &Expr| type_of(expr, schema);
         if let Expr::BinaryExpr(binary) = &expr
             && let Operator::Plus | Operator::Minus | Operator::Multiply = binary.op
             && type_of(&binary.left).is_integer()
@@ -56,6 +109,16 @@ impl FunctionRewrite for Corrections {
             return Ok(Transformed::yes(expr));
         }
         let value = match &mut expr {
+            Expr::Cast(own) if *own.field.data_type() == NUMERIC => {
+                let source = type_of(&own.expr);
+                if source.is_integer() || source.is_null() {
+                    return Ok(Transformed::no(expr));
+                }
+                let value = std::mem::take(&mut *own.expr);
+                return Ok(Transformed::yes(
+                    Kind::Numeric.call(DataType::Utf8, vec![value]),
+                ));
+            }
             Expr::Cast(own) if own.field.data_type().is_integer() => &mut own.expr,
             Expr::TryCast(own) if own.field.data_type().is_integer() => &mut own.expr,
             Expr::ScalarFunction(call) if call.name() == "to_char" => {
@@ -75,11 +138,10 @@ impl FunctionRewrite for Corrections {
 }
 
 /// A cast to an integer would cut the fraction off. The kernel rounds a half to the even number for
-/// floating-point numbers, and away from zero for `numeric`, which includes literals.
+/// floating-point numbers, and away from zero for `numeric`.
 fn rounded(value: Expr, source: &DataType) -> Expr {
     if source.is_floating() {
-        let halves_to_even = !matches!(value, Expr::Literal(..));
-        Kind::Round { halves_to_even }.call(DataType::Float64, vec![value])
+        Kind::Round.call(DataType::Float64, vec![value])
     } else if source.is_decimal() {
         cast(value, DataType::Decimal256(DECIMAL256_MAX_PRECISION, 0))
     } else {

@@ -16,7 +16,9 @@ use datafusion::arrow::datatypes::{self as arrow, DataType, Field, IntervalMonth
 use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 
-use crate::query::values::{DAY_MICROS, EPOCH_DAYS, EPOCH_MICROS, arrow_type, cast};
+use crate::query::values::{
+    DAY_MICROS, EPOCH_DAYS, EPOCH_MICROS, NUMERIC, arrow_type, cast, exact_decimals,
+};
 
 /// From 0001-01-01 to 9999-12-31, in days since 1970. Arrow has no infinite times, so the two ends
 /// stand for them.
@@ -101,6 +103,10 @@ impl LiveColumn {
                 let flags = values.iter().map(|value| value.map(|bytes| bytes != [0]));
                 Ok(Arc::new(flags.collect::<BooleanArray>()))
             }
+            Type::NUMERIC => exact_decimals(
+                &StringArray::try_from_binary(BinaryArray::from_iter(values))?,
+                ty,
+            ),
             _ => cast(
                 &StringArray::try_from_binary(BinaryArray::from_iter(values))?,
                 ty,
@@ -165,6 +171,6 @@ fn decimal(modifier: i32) -> DataType {
         (precision @ 39..=76, scale) if scale <= precision => {
             DataType::Decimal256(precision as u8, scale as i8)
         }
-        _ => DataType::Decimal128(38, 10),
+        _ => NUMERIC,
     }
 }

@@ -1,7 +1,7 @@
 //! Translates the filters that mean the same in the kernel as in DataFusion.
 //!
-//! Floating-point numbers differ in NaN and negative zero, and `numeric` may be rounded. Enums and
-//! other types that DataFusion sees as text have another order. DataFusion filters those itself.
+//! Floating-point numbers differ in NaN and negative zero, and `numeric` in NaN. Enums and other
+//! types that DataFusion sees as text have another order. DataFusion filters those itself.
 
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use postgres_protocol::escape::escape_literal;

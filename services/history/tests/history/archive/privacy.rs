@@ -14,15 +14,20 @@ const CAPTURED: &str = "WITH (dbos.provenance = 'write_data')";
 fn a_role_sees_the_events_that_the_kernel_shows_it() {
     let fixture = &Fixture::start();
     for table in ["open", "hidden", "guarded"] {
-        fixture.kernel(&format!("CREATE TABLE {table} (id int PRIMARY KEY) {CAPTURED}; INSERT INTO {table} VALUES (1), (2)"));
+        fixture.kernel(&format!("CREATE TABLE {table} (id int PRIMARY KEY) {CAPTURED}; INSERT INTO {table} VALUES (7), (8)"));
     }
-    fixture.kernel("CREATE USER ann; GRANT SELECT ON open, guarded TO ann; ALTER TABLE guarded ENABLE ROW LEVEL SECURITY");
+    // The events of this transaction precede the right too.
+    fixture.kernel("DELETE FROM open; CREATE USER ann; GRANT SELECT ON open, guarded TO ann; ALTER TABLE guarded ENABLE ROW LEVEL SECURITY");
+    for table in ["open", "hidden", "guarded"] {
+        fixture.kernel(&format!("INSERT INTO {table} VALUES (1), (2)"));
+    }
     fixture.kernel(&format!(
         "CREATE SCHEMA closed; CREATE TABLE closed.t (id int PRIMARY KEY) {CAPTURED};
          INSERT INTO closed.t VALUES (1); GRANT SELECT ON closed.t TO ann"
     ));
     fixture.history(&["drain"]);
     assert_eq!(assert_same_events(fixture, "ann"), 2);
+    fixture.kernel("ALTER ROLE ann SET provenance.partial = on");
     for query in [
         "SELECT target FROM provenance.downstream('user:dbos')",
         "SELECT object FROM provenance.writers",
@@ -107,6 +112,11 @@ fn an_expired_job_is_archived_with_its_readers_even_without_capture() {
     let attempts = |user| in_archive(fixture, user, "SELECT host, command FROM history.attempts");
     for (user, count) in [("dbos", 2), ("ann", 2), ("cy", 2), ("bob", 0)] {
         assert_eq!(attempts(user)[1..], vec!["h|{work}"; count], "{user}");
+    }
+    // Neither a later member of a reader sees them, nor a new role with a reader's name.
+    fixture.kernel("GRANT ann TO bob; DROP USER cy; CREATE USER cy");
+    for (user, count) in [("ann", 2), ("cy", 0), ("bob", 0)] {
+        assert_eq!(attempts(user).len() - 1, count, "{user}");
     }
 }
 

@@ -69,6 +69,19 @@ fn act(fixture: &Fixture) -> String {
 fn the_ten_queries_give_the_kernels_answers() {
     let fixture = &Fixture::start();
     let before = act(fixture);
+    for call in [
+        "upstream('job:2')",
+        "downstream('job:2')",
+        "who('row:account:1')",
+    ] {
+        let query = format!("SELECT * FROM provenance.{call}");
+        let error = fixture.refused(&["sql", "-c", &query]);
+        assert!(
+            error.contains("public.account (level write_data)"),
+            "{error}"
+        );
+    }
+    fixture.kernel("ALTER DATABASE dbos SET provenance.partial = on");
     for line in include_str!("questions.txt").lines() {
         assert_same(
             fixture,

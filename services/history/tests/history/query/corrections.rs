@@ -9,7 +9,10 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
     fixture.kernel(
         "CREATE TABLE t (id int PRIMARY KEY, d numeric(6, 2), f float8, at timestamptz, p text);
          INSERT INTO t VALUES (1, 10.5, 10.5, '2026-02-03 14:05:06.789+00', 'yyyy/mm'),
-             (2, -2.5, 11.5, '2027-01-15 00:00+00', 'Dy, DD Mon YY'), (2147483647, NULL, -0.6, NULL, NULL)",
+             (2, -2.5, 11.5, '2027-01-15 00:00+00', 'Dy, DD Mon YY'), (2147483647, NULL, -0.6, NULL, NULL);
+         CREATE TABLE big (id int PRIMARY KEY, n int8, d numeric, span interval, third numeric);
+         INSERT INTO big VALUES (1, 9223372036854775807, 9e27, '1 day', 1 / 3.0),
+             (2, 9223372036854775807, 9e27, '25 hours', 0), (3, 3, 0.5, '24 hours', 0), (4, 0, 0, '1 mon -29 days -1 hour', 0)",
     );
     for sql in [
         "SELECT CAST(10.60 AS int) AS a, 10.5::int AS b, (-10.5)::bigint AS c, 2.5::float8::int AS d",
@@ -19,6 +22,15 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
         "SELECT id, (SELECT max(u.id) FROM t u WHERE u.id = t.id - 1) AS previous FROM t ORDER BY id",
         "WITH RECURSIVE r AS (SELECT 1 AS n UNION ALL SELECT n + 1 FROM r WHERE n < 3) SELECT n FROM r",
         "SELECT extract(hour FROM at AT TIME ZONE 'America/Vancouver') AS h FROM t WHERE id = 1",
+        "SELECT sum(n) AS a, sum(DISTINCT n) AS b, sum(id * 2 - 1) / 3 AS c, sum(d)::numeric(40, 1) AS d FROM big",
+        "SELECT id % 2 AS k, sum(n) + 1 AS s FROM big GROUP BY 1 HAVING sum(n) > 0 ORDER BY sum(n)",
+        "SELECT sum(n) OVER (ORDER BY id) AS s FROM big ORDER BY id",
+        "SELECT (SELECT sum(n) FROM big) AS s UNION ALL SELECT 1 ORDER BY 1",
+        "SELECT round(sum(d) / 3, 15) AS a, round(avg(d / 7), 12) AS b, 0.1 + 0.2 AS c, 99999999999999.99 AS e FROM t",
+        "SELECT id, span FROM big ORDER BY span DESC, id",
+        "SELECT id FROM big WHERE span > interval '1 day' OR span BETWEEN '22 hours' AND '23 hours' ORDER BY id",
+        "SELECT a.id FROM big a JOIN big b ON a.span = b.span AND a.id < b.id",
+        "SELECT id FROM t WHERE at - '2026-02-01 00:00+00'::timestamptz > interval '3 days'",
     ] {
         let expected = fixture.home.dbos(&["sql", "--csv", "--exact", "-c", sql]);
         assert_eq!(csv(&fixture, sql), expected, "{sql}");
@@ -32,6 +44,12 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
             "outdated",
         ),
         ("SELECT id * id FROM t", "22003"),
+        ("SELECT third FROM big", "more than 10 decimal places"),
+        ("SELECT '0.12345678901'::numeric", "22003"),
+        ("SELECT max(span) FROM big", "0A000"),
+        ("SELECT DISTINCT span FROM big", "0A000"),
+        ("SELECT count(*) FROM big GROUP BY span", "0A000"),
+        ("SELECT rank() OVER (ORDER BY span) FROM big", "0A000"),
         ("SELECT -9223372036854775807 - 2", "22003"),
         ("SELECT to_char(at, 'Month') FROM t", "0A000"),
         (

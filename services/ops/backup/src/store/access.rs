@@ -70,13 +70,19 @@ impl Access {
                 })?
             }
         };
-        let region = self
+        let mut region = self
             .region
             .clone()
             .or_else(|| variable("AWS_REGION"))
             .or_else(|| variable("AWS_DEFAULT_REGION"))
             .or_else(|| profile.remove("region"))
             .or_else(|| profile.remove("default_region"));
+        // The shared files give the region also for credentials from elsewhere.
+        if region.is_none() {
+            for path in shared_files().iter().filter(|path| path.exists()) {
+                region = read_profile(path, &name)?.remove("region").or(region);
+            }
+        }
         Ok((credentials, region.unwrap_or_else(|| "us-east-1".into())))
     }
 }

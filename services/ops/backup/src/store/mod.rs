@@ -29,6 +29,7 @@ pub const FORGOTTEN: &str = "forgotten";
 /// An empty, sealed file. It tells a wrong key from a damaged backup.
 const ENCRYPTED: &str = "encrypted";
 const MISSING: &str = "is missing";
+pub const EMPTY: &str = "holds no complete backup";
 const DAMAGED: &str = "damaged backup";
 const MANIFEST_SUFFIX: &str = ".manifest";
 const OTHER_NAMES: [&str; 10] = [
@@ -238,7 +239,7 @@ impl Store {
         let numbers = self.numbers()?;
         match wanted {
             _ if numbers.is_empty() => {
-                let failure = Failure::new(format!("{self} holds no complete backup"));
+                let failure = Failure::new(format!("{self} {EMPTY}"));
                 Err(failure.hint("if `dbos backup create` was interrupted, run it again"))
             }
             None => Ok(numbers),

@@ -10,6 +10,10 @@ const CHECKS: Service = Service {
         "dbos_problem.consumers",
         "dbos_problem.jobs",
         "dbos_problem.schedules",
+        "dbos_problem.branches",
+        "dbos_problem.restore",
+        "dbos_problem.workers",
+        "dbos_problem.groups",
     ],
     migrations: &[
         (
@@ -19,6 +23,26 @@ const CHECKS: Service = Service {
         (
             "services/ops/cluster/src/install/0002_problems.sql",
             include_str!("0002_problems.sql"),
+        ),
+        (
+            "services/ops/cluster/src/install/0003_problems.sql",
+            include_str!("0003_problems.sql"),
+        ),
+        (
+            "services/ops/cluster/src/install/0004_restore_problems.sql",
+            include_str!("0004_restore_problems.sql"),
+        ),
+        (
+            "services/ops/cluster/src/install/0005_sync_problems.sql",
+            include_str!("0005_sync_problems.sql"),
+        ),
+        (
+            "services/ops/cluster/src/install/0006_groups.sql",
+            include_str!("0006_groups.sql"),
+        ),
+        (
+            "services/ops/cluster/src/install/0007_consumers.sql",
+            include_str!("0007_consumers.sql"),
         ),
     ],
     procedures: &[],

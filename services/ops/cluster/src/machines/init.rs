@@ -34,7 +34,7 @@ pub async fn init(listen: &Address, options: UpOptions) -> Result<ClusterSpec> {
         machine: Some(listen.machine()?),
         ..options
     };
-    let _lock = Lock::take(&options.name).await?;
+    let _lock = Lock::take_starting_nodes(&options.name).await?;
     ClusterSpec::remove_unfinished(&options.name, up::data_directory(&options)?)?;
     Ok(up::up_locked(&options).await?.spec)
 }

@@ -19,7 +19,7 @@ use crate::lock::{Lock, PORTS};
 use crate::ports;
 use crate::security::{self, ADMINISTRATOR, Authority, Credentials, write_private};
 use crate::up::{self, UpOptions};
-use crate::zones;
+use crate::{absence, zones};
 
 /// For taking a node id while other machines take theirs.
 const ATTEMPTS_MAX: usize = 20;
@@ -48,13 +48,15 @@ pub async fn join(options: &JoinOptions, token: &Token) -> Result<ClusterSpec> {
         data: options.data.clone(),
         ..UpOptions::default()
     };
+    let nodes_lock = Lock::nodes(name)?;
     ClusterSpec::remove_unfinished(name, up::data_directory(&up)?)?;
     let spec = match ClusterSpec::load(name)? {
         Some(spec) => check_same_place(check_same_cluster(spec, token)?, options, &up)?,
         None => prepare(options, &up, token).await?,
     };
     zones::set(&spec, &spec.ids(), options.zone.as_slice())?;
-    members::add_own_node(&spec).await?;
+    drop(nodes_lock);
+    absence::explain(&spec, None, members::add_own_node(&spec)).await?;
     Ok(spec)
 }
 
@@ -86,7 +88,7 @@ fn check_same_place(
     };
     let message = format!("this machine has already begun to join as node {node}, {place}");
     Err(Failure::new(message).hint(format!(
-        "omit --listen and --data to continue, or run `dbos cluster remove {node}{flag}` first"
+        "omit --listen and --data to continue, or run `dbos cluster rm {node}{flag}` first"
     )))
 }
 
@@ -108,7 +110,7 @@ async fn prepare(options: &JoinOptions, up: &UpOptions, token: &Token) -> Result
         .ok_or_else(|| Failure::new("the invitation holds no valid authority"))?;
     let pem = authority.issue_user(ADMINISTRATOR, std::time::Duration::from_secs(3_600))?;
     write_private(&admin.identity, &pem)?;
-    let url = |address: &SocketAddr| admin.url(&address.to_string());
+    let url = |address: &SocketAddr| admin.command_url(&address.to_string());
     let client = db::connect(&addresses.iter().map(url).collect::<Vec<_>>()).await?;
     let others = members::list(&client).await?;
     let first = others.first();

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use dbos_operation::{Failure, Result, db};
+use dbos_text::escape;
 use kernel_api::NodeAddress;
 use tokio_postgres::Client;
 
 use crate::home::ClusterSpec;
-use crate::members::{ask_to_add, progress_of, take_out, watch_added};
-use crate::{background, ports, process, system, up};
+use crate::members::{ask_to_add, progress_of, start_unless_running, take_out, watch_added};
+use crate::{background, process, system, up};
 
 const NODES: &str = "SELECT node_id, sql_address, peer_address FROM dbos.nodes ORDER BY node_id";
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,7 +49,7 @@ async fn responsive_node(spec: &ClusterSpec, except: u16) -> Result<u16> {
     let ids = others.filter_map(|node| u16::try_from(node.id).ok());
     let attempts = ids
         .filter(|node| *node != except)
-        .map(|node| async move { db::connect(&[spec.url(node)]).await.map(|_| node) });
+        .map(|node| async move { db::connect(&[spec.command_url(node)]).await.map(|_| node) });
     let found = dbos_client::first_success(attempts.collect()).await;
     found.map_err(|last| {
         last.unwrap_or_else(|| {
@@ -61,7 +62,7 @@ async fn responsive_node(spec: &ClusterSpec, except: u16) -> Result<u16> {
 /// A restore forgets the id of an interrupted join, so another machine may have taken it since.
 async fn check_id_is_own(spec: &ClusterSpec, asked: u16) -> Result<()> {
     let own = spec.node_address(spec.first_node());
-    let nodes = list(&db::connect(&[spec.url(asked)]).await?).await?;
+    let nodes = list(&db::connect(&[spec.command_url(asked)]).await?).await?;
     match nodes.iter().find(|n| n.id == own.id && n.peer != own.peer) {
         None => Ok(()),
         Some(other) => {
@@ -81,17 +82,13 @@ pub async fn add_own_node(spec: &ClusterSpec) -> Result<()> {
         let flag = spec.name_flag();
         failure.hint(format!(
             "the other machines must be able to reach {}, and this one their ports for nodes. \
-             Repeat this command to continue. To give up, run `dbos cluster remove {node}{flag}`",
+             Repeat this command to continue. To give up, run `dbos cluster rm {node}{flag}`",
             spec.node_address(node).peer
         ))
     };
     let asked = responsive_node(spec, node).await.map_err(again)?;
     check_id_is_own(spec, asked).await?;
-    if process::running(spec, node).is_none() {
-        spec.check_startable(node)?;
-        ports::check_ports(spec, &[node])?;
-        process::start(spec, node)?;
-    }
+    start_unless_running(spec, node)?;
     up::wait_listening(spec, node).await?;
     let is_member = |nodes: &[u64]| nodes.contains(&node.into());
     if !is_member(&progress_of(spec, asked).await.map_err(again)?.nodes) {
@@ -108,6 +105,17 @@ pub async fn add_own_node(spec: &ClusterSpec) -> Result<()> {
 pub async fn remove(spec: &ClusterSpec, node: u16) -> Result<()> {
     refresh(spec).await;
     let own = spec.first_node();
+    if node == own
+        && let Some(archive) = spec.archives()?.first()
+    {
+        let message = format!(
+            "this would delete the archive in {}, which no other machine has",
+            escape::path(archive)
+        );
+        return Err(
+            Failure::new(message).hint("move or delete that directory, and repeat this command")
+        );
+    }
     let asked = match node != own && !process::active_nodes(spec).is_empty() {
         true => own,
         false => responsive_node(spec, node).await?,

@@ -74,6 +74,11 @@ impl Credentials {
             url_encode(&self.role)
         )
     }
+
+    /// As [`Credentials::url`]. The variables that are meant for other servers do not affect it.
+    pub fn command_url(&self, address: &str) -> String {
+        self.url(address) + &dbos_client::without_inherited_demands()
+    }
 }
 
 pub fn file_name(role: &str) -> String {

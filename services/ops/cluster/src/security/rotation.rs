@@ -130,7 +130,8 @@ async fn replace_authority(spec: &ClusterSpec) -> Result<()> {
 async fn wait_until_accepted(spec: &ClusterSpec, probe: &Credentials) -> Result<()> {
     let deadline = Instant::now() + RELOAD_TIMEOUT;
     for node in process::active_nodes(spec) {
-        while let Err(failure) = db::connect(&[probe.url(&spec.host_and_port(node))]).await {
+        while let Err(failure) = db::connect(&[probe.command_url(&spec.host_and_port(node))]).await
+        {
             if Instant::now() > deadline {
                 return Err(failure.hint(format!(
                     "node {node} has not loaded its new files: see its log, and repeat this command"

@@ -11,7 +11,7 @@ const DUPLICATES: [&str; 2] = [sqlstate::DUPLICATE_OBJECT, sqlstate::DUPLICATE_D
 /// Creates the workers' role, which needs the scheduler's access rules, and the database `postgres`.
 ///
 /// Libraries and `createdb` connect to that database to create their own. A cluster without logins
-/// does not need it, because any unknown name reaches `dbos` there.
+/// does not need it, because that name leads to `dbos` there.
 pub async fn set_up(administrator: &Client) -> Result<()> {
     create(administrator, include_str!("worker_role.sql")).await?;
     let found = administrator.read_all(HAS_MAINTENANCE_DATABASE, &[]).await;

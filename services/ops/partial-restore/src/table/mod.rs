@@ -3,13 +3,14 @@
 mod names;
 
 use dbos_operation::{Failure, Progress, Result, notify};
+use dbos_text::escape;
 use tokio_postgres::error::SqlState;
 
 use crate::connection::Connection;
 use crate::dump::{self, Definitions};
 use crate::erasures::Destination;
 use crate::rows::{self, Position};
-use crate::{Backup, Copied, Count, Request};
+use crate::{Backup, Copied, Count, Request, protection};
 use names::Name;
 
 const COLUMN_TYPES: &str = include_str!("../../sql/column_types.sql");
@@ -26,6 +27,7 @@ pub struct Plan {
     old: Name,
     new: Name,
     exists: bool,
+    restores_access: bool,
 }
 
 impl Plan {
@@ -49,6 +51,7 @@ impl Plan {
             old,
             new,
             exists,
+            restores_access: request.restores_access,
         })
     }
 
@@ -71,6 +74,9 @@ impl Plan {
                 "the backup has no table {}",
                 self.old.sql
             )));
+        }
+        if !self.exists {
+            protection::of_table(target, source, &self.old.sql, self.restores_access).await?;
         }
         names::rename(source, target, &self.old, &self.new).await?;
         let rows = if self.exists {
@@ -107,7 +113,11 @@ impl Plan {
     /// Leaves its transaction open.
     async fn create(&self, source: &Connection) -> Result<u64> {
         let (target, table) = (&self.target, &self.new.sql);
-        let definitions = Definitions::read(source, Some(&self.new.dump_option())).await?;
+        let mut definitions = Definitions::read(source, Some(&self.new.dump_option())).await?;
+        let mut withheld = Vec::new();
+        if !self.restores_access {
+            withheld = std::mem::take(&mut definitions.privileges);
+        }
         definitions.check_roles(source, target).await?;
         // A trial without rows finds a missing type, function or parent before the long copy.
         target.run("BEGIN").await?;
@@ -135,6 +145,10 @@ impl Plan {
             .run_all(&target.texts(RESET_PRIVILEGES, &[table]).await?)
             .await?;
         target.run_all(&definitions.privileges).await?;
+        for grant in withheld.iter().filter(|own| own.starts_with("GRANT ")) {
+            let grant = escape::line(grant);
+            progress.notify(format!("not restored without --restore-access: {grant}"));
+        }
         if self.old.sql == *table {
             for object in source.texts(DEPENDENTS, &[table]).await? {
                 progress.notify(format!("not restored: {object}, which used the table"));

@@ -138,8 +138,9 @@ impl Sources {
                 fresh_number(),
             );
             let handle = session.hold(number);
+            let (volume, _counter) = tree.volume.in_steps(&session).await?;
             tree.staging = Some((session, handle));
-            tree.volume
+            volume
                 .create(
                     None,
                     NewInode {
@@ -151,8 +152,7 @@ impl Sources {
                 .await?;
             for source in tree.sources.values_mut() {
                 if let Source::Past(found) = source {
-                    *source =
-                        Source::Copy(tree.volume.copy_from(&found.0, &found.1, number).await?);
+                    *source = Source::Copy(volume.copy_from(&found.0, &found.1, number).await?);
                 }
             }
         }

@@ -40,6 +40,7 @@ RESERVED_KEYS = {
     "tasks",
     "atomic",
     "branch",
+    "isolation",
     "review",
     "serializable",
 }

@@ -36,8 +36,14 @@ def read(tree: Tree, path: str, entry: Entry, start: int, end: int) -> bytes:
     return bytes(content)
 
 
-def append(tree: Tree, path: str, entry: Entry, data: bytes) -> None:
+def append(tree: Tree, path: str, entry: Entry, data: bytes, end: int) -> int:
+    """Returns the new size. Fails if the file has become shorter than `end`, as by a rollback."""
     procedure = "dbfs_write_parallel" if entry.kind == Kind.PARALLEL else "dbfs_write"
     for offset in range(0, len(data), _step(entry)):
-        if tree.call(procedure, path, None, data[offset : offset + _step(entry)]) is None:
-            raise paths.os_error(errno.ESTALE, path)  # A parallel file has taken the name.
+        piece = data[offset : offset + _step(entry)]
+        size = tree.call(procedure, path, None, piece)
+        # None: a parallel file has taken the name.
+        if size is None or size < end + len(piece):
+            raise paths.os_error(errno.ESTALE, path)
+        end = size
+    return end

@@ -22,9 +22,20 @@ class File(AbstractBufferedFile):  # type: ignore[misc]
     DEFAULT_BLOCK_SIZE = content.STEP_BYTES_MAX
 
     def __init__(
-        self, fs: Any, path: str, mode: str, parallel: bool = False, **options: Any
+        self,
+        fs: Any,
+        path: str,
+        mode: str,
+        parallel: bool = False,
+        source_mode: int | None = None,
+        **options: Any,
     ) -> None:
+        """`source_mode` is the mode of the original of a copy. If that is private, so is this."""
         self._pid = os.getpid()
+        self._permissions = None
+        if source_mode is not None and not source_mode & 0o044:
+            self._permissions = source_mode & 0o700
+        self._end = 0  # the size after the last piece that this object has appended
         self._tree: Tree = fs.tree
         self._target, entry = self._tree.resolve(path)
         self._partial: str | None = None
@@ -40,7 +51,7 @@ class File(AbstractBufferedFile):  # type: ignore[misc]
         self._tree.make_directories(posixpath.dirname(self._target))
         if mode != "ab":
             self._partial = paths.hidden(self._target)
-            return self._tree.create(self._partial, kind)
+            return self._tree.create(self._partial, kind, is_partial=True)
         try:
             return self._tree.create(self._target, kind)
         except FileExistsError:
@@ -67,14 +78,18 @@ class File(AbstractBufferedFile):  # type: ignore[misc]
     def _upload_chunk(self, final: bool = False) -> None:
         with self._discarding_on_error():
             path = self._partial or self._target
-            content.append(self._tree, path, self._entry, self.buffer.getvalue())
+            data = self.buffer.getvalue()
+            self._end = content.append(self._tree, path, self._entry, data, self._end)
         if final and self.autocommit:
             self.commit()
 
     def commit(self) -> None:
         if self._partial and not self._is_inherited:
             with self._discarding_on_error():
-                self._tree.rename(self._partial, self._target, replace=self.mode == "wb")
+                replace = self.mode == "wb"
+                self._tree.publish(
+                    self._partial, self._target, self._end, self._permissions, replace=replace
+                )
             self._partial = None
 
     def discard(self) -> None:

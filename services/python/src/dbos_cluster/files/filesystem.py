@@ -301,11 +301,15 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
         if self.isdir(path1):
             self.makedirs(path2, exist_ok=True)
             return
+        mode = self._existing(path1)[1].mode
         with (
             self.open(path1, cache_type="none") as source,
-            self.open(path2, "wb", **options) as target,
+            self.open(path2, "wb", source_mode=mode, **options) as target,
         ):
             shutil.copyfileobj(source, target, content.STEP_BYTES_MAX)
+
+    def put_file(self, lpath: Any, rpath: str, *more: Any, **options: Any) -> None:
+        super().put_file(lpath, rpath, *more, source_mode=os.stat(lpath).st_mode, **options)
 
     def cat_file(
         self, path: str, start: int | None = None, end: int | None = None, **options: Any

@@ -128,10 +128,11 @@ class Tree:
                 resolved = candidate
         return resolved, entry
 
-    def create(self, path: str, kind: Kind) -> Entry:
+    def create(self, path: str, kind: Kind, *, is_partial: bool = False) -> Entry:
         entry = Entry(paths.split(path)[1], kind, secrets.randbits(63), block_size=self.block_size)
+        procedure = "fs.create_partial" if is_partial else "dbfs_create"
         self._call(
-            "dbfs_create", path, *paths.destination(path), int(kind), entry.file_id, self.block_size
+            procedure, path, *paths.destination(path), int(kind), entry.file_id, self.block_size
         )
         return entry
 
@@ -157,6 +158,17 @@ class Tree:
         elif self.call("dbfs_replace", source, *paths.destination(target), paths.split(old)[1]):
             self.delete(old)
         self.touch_parents(source, target)
+
+    def publish(
+        self, partial: str, target: str, size: int, permissions: int | None, *, replace: bool
+    ) -> None:
+        """Renames a partial file of `size` bytes. It keeps the attributes of what it replaces."""
+        old = paths.hidden(target)
+        old_name = paths.split(old)[1] if replace else None
+        destination = paths.destination(target)
+        if self.call("fs.publish_partial", partial, *destination, old_name, size, permissions):
+            self.delete(old)
+        self.touch_parents(partial, target)
 
     def delete(self, path: str) -> None:
         """Deletes a file or an empty directory. A large file is hidden, then cut in steps."""

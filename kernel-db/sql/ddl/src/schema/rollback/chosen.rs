@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{full_name, is_lasting, is_same, parents};
+use super::{full_name, is_lasting, is_same, namesakes, parents};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, DEFAULT_DATABASE, ForeignKey, Object, PUBLIC, Table};
 use kernel_sql_types::quote::identifier_list;
@@ -174,9 +174,8 @@ impl Check<'_> {
     }
 
     fn name(&self, object: &Object) -> Result<()> {
-        let names = object.name_keys();
-        let mut others = self.target.children(object.meta().parent);
-        match others.find(|o| o.oid() != object.oid() && !o.name_keys().is_disjoint(&names)) {
+        let others = namesakes(self.target, object);
+        match others.first().and_then(|oid| self.target.object(*oid)) {
             None => Ok(()),
             Some(other) => {
                 let message = format!(
@@ -240,7 +239,7 @@ impl Check<'_> {
     }
 }
 
-fn describe(catalog: &Catalog, object: &Object) -> String {
+pub(super) fn describe(catalog: &Catalog, object: &Object) -> String {
     format!("{} {}", object.kind(), full_name(catalog, object))
 }
 

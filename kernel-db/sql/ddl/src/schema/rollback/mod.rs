@@ -4,9 +4,15 @@
 //! back, and the partitions return the keys under that id to their state of then. The storage that
 //! is left behind becomes garbage, so the rollback can be undone like any other schema change.
 //!
-//! Roles and temporary objects do not go back.
+//! Roles and temporary objects do not go back. Neither does protection that was added since: the
+//! modules `privileges`, `policies` and `personal` keep it in the catalogue, and `rows` in the tables.
 
 mod chosen;
+mod last_seen;
+mod personal;
+mod policies;
+mod privileges;
+mod rows;
 mod storage;
 
 use std::collections::BTreeSet;
@@ -16,25 +22,42 @@ use super::SchemaWork;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, Transaction, TxnEnv};
 use kernel_sql_engine::catalog::{
-    Catalog, DEFAULT_DATABASE, Database, Meta, Object, PUBLIC_ROLE, READ_DROPPED_TABLE, Role, Table,
+    Catalog, DEFAULT_DATABASE, Database, Meta, NameScope, Object, PUBLIC_ROLE, READ_DROPPED_TABLE,
+    Role, Table,
 };
 use kernel_sql_engine::exec::branch::is_temporary;
 use kernel_sql_engine::schema::Uncommitted;
 use kernel_sql_types::admin::ChangedObject;
+use kernel_sql_types::settings::HELD_BEFORE;
 
 pub use chosen::Neighbours;
+pub use last_seen::LastSeen;
 pub use storage::RollbackRows;
+
+/// What the user has asked of a rollback.
+#[derive(Clone, Debug, Default)]
+pub struct RollbackChoice {
+    /// The names of the chosen tables. If it is empty, everything goes back.
+    pub tables: Vec<String>,
+    /// Privileges, owners, policies and shares go back too.
+    pub restores_access: bool,
+}
 
 /// The plan of one rollback.
 pub struct WayBack {
     now: Arc<Catalog>,
     then: Catalog,
+    /// Today's objects, and the dropped ones as they were last seen.
+    latest: Catalog,
+    restores_access: bool,
     change: Uncommitted,
     /// The oids of the objects that go back, whether or not their definitions change.
     oids: BTreeSet<u32>,
     /// No tables were chosen.
     is_whole: bool,
     pub neighbours: Neighbours,
+    /// The protection that does not go back.
+    pub kept: Vec<ChangedObject>,
     /// A snapshot retains the garbage of that time, whether or not it is due.
     pub is_retained: bool,
 }
@@ -56,13 +79,19 @@ pub fn stored_catalog(store: &mut dyn Store, env: &mut TxnEnv) -> Result<Catalog
 }
 
 impl WayBack {
-    /// `tables` has the names of the chosen tables. If it is empty, everything goes back.
-    pub fn plan(now: &Arc<Catalog>, then: &Catalog, tables: &[String]) -> Result<Self> {
+    pub fn plan(
+        now: &Arc<Catalog>,
+        then: &Catalog,
+        last_seen: &LastSeen,
+        choice: &RollbackChoice,
+    ) -> Result<Self> {
         check_same_cluster(now, then)?;
-        let oids = match tables.is_empty() {
+        let tables = &choice.tables;
+        let mut oids = match tables.is_empty() {
             true => lasting(now).chain(lasting(then)).collect(),
             false => chosen::objects(now, then, tables)?,
         };
+        let mut kept = personal::keep_new_opt_outs(now, then, &mut oids)?;
         let mut target = Catalog::clone(now);
         target.take_changed();
         for &oid in &oids {
@@ -73,6 +102,22 @@ impl WayBack {
                 Some(old) => target.put(old),
             }
         }
+        let latest = last_seen.latest(now, then);
+        let mut keeper = Keeper {
+            then,
+            latest: &latest,
+            target: &mut target,
+            kept: &mut kept,
+        };
+        for &oid in &oids {
+            if !choice.restores_access {
+                let is_known = visible(now, oid).is_some() || last_seen.has(oid);
+                keeper.keep_privileges(oid, is_known)?;
+                keeper.keep_policies(oid);
+            }
+            keeper.keep_marks(oid, choice.restores_access)?;
+        }
+        let mut target = without_idle_changes(now, &target)?;
         let neighbours = match tables.is_empty() {
             true => Neighbours::default(),
             false => chosen::check(now, then, &target, &oids)?,
@@ -88,6 +133,9 @@ impl WayBack {
         Ok(Self {
             now: Arc::clone(now),
             then: then.clone(),
+            latest,
+            restores_access: choice.restores_access,
+            kept,
             change,
             oids,
             is_whole: tables.is_empty(),
@@ -131,14 +179,67 @@ impl WayBack {
                 (Some(_), Some(new)) => ("reverted", new, target),
                 (Some(old), None) => ("dropped", old, now),
             };
-            Some(ChangedObject {
-                kind: object.kind().to_string(),
-                name: full_name(catalog, object),
-                change: change.to_string(),
-            })
+            Some(listed(catalog, object, change.to_string()))
         };
         self.change.changed.iter().filter_map(describe).collect()
     }
+}
+
+/// Carries the protection of `latest` into the objects that have gone back in `target`.
+struct Keeper<'a> {
+    then: &'a Catalog,
+    latest: &'a Catalog,
+    target: &'a mut Catalog,
+    kept: &'a mut Vec<ChangedObject>,
+}
+
+impl Keeper<'_> {
+    fn note(&mut self, oid: u32, change: String) {
+        let object = self.target.object(oid);
+        let entry = object.map(|object| listed(self.target, object, change));
+        self.kept.extend(entry);
+    }
+}
+
+fn listed(catalog: &Catalog, object: &Object, change: String) -> ChangedObject {
+    ChangedObject {
+        kind: object.kind().to_string(),
+        name: full_name(catalog, object),
+        change,
+    }
+}
+
+/// `target`, in which only the objects that differ from those of `now` count as changed.
+fn without_idle_changes(now: &Catalog, target: &Catalog) -> Result<Catalog> {
+    let mut result = now.clone();
+    result.take_changed();
+    for oid in target.changed() {
+        match target.object(oid) {
+            None => drop(result.remove(oid)),
+            Some(new) if is_same(new, now.object(oid))? => {}
+            Some(new) => result.put(new.clone()),
+        }
+    }
+    Ok(result)
+}
+
+/// The catalogue as the node itself sees it in the database of `table`.
+fn in_database_of(catalog: &Catalog, table: &Table) -> Catalog {
+    let mut scoped = catalog.clone();
+    scoped.set_scope(Arc::new(NameScope {
+        database: catalog.database_of(&table.meta).unwrap_or(DEFAULT_DATABASE),
+        ..NameScope::default()
+    }));
+    scoped
+}
+
+/// The other objects of `catalog` that have a name of `object`.
+fn namesakes(catalog: &Catalog, object: &Object) -> Vec<u32> {
+    let names = object.name_keys();
+    let siblings = catalog.children(object.meta().parent);
+    let others = siblings.filter(|other| other.oid() != object.oid());
+    let same = others.filter(|other| !other.name_keys().is_disjoint(&names));
+    same.map(Object::oid).collect()
 }
 
 /// The object, unless it is the tombstone of a database.
@@ -193,21 +294,28 @@ fn returned(old: &Object, current: Option<&Object>) -> Object {
             let current = current.and_then(Object::as_table);
             storage::returned_table(old, current.map(Arc::as_ref)).into()
         }
-        (Object::Database(old), Some(Object::Database(current))) => Object::from(Database {
-            layout: current.layout,
-            ..Database::clone(old)
-        }),
+        (Object::Database(old), Some(Object::Database(current))) => {
+            let mut database = Database::clone(old);
+            database.layout = current.layout;
+            database.had_roles = current.had_roles;
+            // A release of a restored cluster's work is final.
+            if !current.settings.contains_key(HELD_BEFORE) {
+                database.settings.remove(HELD_BEFORE);
+            }
+            database.into()
+        }
         _ => old.clone(),
     }
 }
 
-/// True if the definitions differ at most in their versions.
+/// True if the definitions differ at most in their versions and in the starts of their rights.
 fn is_same(object: &Object, other: Option<&Object>) -> Result<bool> {
     let Some(other) = other else {
         return Ok(false);
     };
     let mut object = object.clone();
     object.meta_mut().version = other.meta().version;
+    object.meta_mut().since.clone_from(&other.meta().since);
     Ok(object.to_bytes()? == other.to_bytes()?)
 }
 
@@ -298,13 +406,15 @@ fn restore_missing_roles(then: &Catalog, target: &mut Catalog) {
         }
     }
     named.retain(|oid| *oid != PUBLIC_ROLE && target.role_by_oid(*oid).is_none());
-    for old in named.into_iter().filter_map(|oid| then.role_by_oid(oid)) {
-        let mut name = old.name.clone();
+    for oid in named {
+        // The last owner of a dropped object may be younger than the rollback's time.
+        let old = then.role_by_oid(oid);
+        let mut name = old.map_or_else(|| format!("dropped_{oid}"), |old| old.name.clone());
         while target.role(&name).is_some() {
-            name = format!("{name}_{}", old.meta.oid);
+            name = format!("{name}_{oid}");
         }
         target.put(Role {
-            meta: Meta::new(old.meta.oid, 0),
+            meta: Meta::new(oid, 0),
             name,
             inherit: true,
             ..Role::default()

@@ -10,7 +10,7 @@ use super::{WayBack, full_name};
 use crate::schema::rows::commit_rows;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
-    CLOCKS_APART_US, Capture, Dropped, Index, IndexState, Object, Table,
+    CLOCKS_APART_US, Capture, Cause, Dropped, Index, IndexState, Object, Start, Table,
 };
 use kernel_sql_engine::schema::PENDING;
 
@@ -68,7 +68,9 @@ fn capture(old: &Table, current: &Table) -> Option<Box<Capture>> {
     };
     let omitted = kept.omitted.iter().chain(returning).copied();
     let omitted = omitted.filter(may_omit).collect();
-    Some(Box::new(Capture::new(kept.level, omitted)))
+    let mut capture = kept.clone();
+    capture.omitted = omitted;
+    Some(capture)
 }
 
 fn storage_id(object: &Object) -> Option<u32> {
@@ -81,6 +83,19 @@ fn has_index(table: &Table, id: u16) -> bool {
 }
 
 impl WayBack {
+    /// A right that the rollback gives back begins at `at_us`, or counts as always held without it.
+    /// A dropped object returns with the starts that it had last.
+    pub fn start_rights(&mut self, at_us: Option<i64>) {
+        let changed = Vec::from_iter(self.change.changed.iter().copied());
+        let earlier = |oid| self.latest.object(oid).or(self.now.object(oid));
+        Arc::make_mut(&mut self.change.catalog).date_rights(changed, earlier, Cause::Replacement);
+        self.change.start_rights(at_us.map(|at_us| Start {
+            version: self.now.version + 1,
+            at_us,
+            transaction: 0,
+        }));
+    }
+
     /// `pending` is all garbage that the system group lists. What the rollback leaves behind is due
     /// at `due_us`. Fails with 72000 if something that it needs is due before `wall_us`.
     pub fn commit_rows(

@@ -29,11 +29,38 @@ impl CaptureLevel {
     }
 }
 
+/// From when a table's events are complete, in microseconds since the epoch. 0 stands for always.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapturedSince {
+    pub writes_us: i64,
+    /// It means nothing below the level `reads`.
+    pub reads_us: i64,
+    /// Since then, the table has had its columns, and no statement has rewritten its rows.
+    pub layout_us: i64,
+}
+
+impl CapturedSince {
+    /// Stands for the time of the transaction's commit.
+    pub const COMMIT: i64 = i64::MAX;
+
+    /// Puts `now_us` in the place of [`Self::COMMIT`].
+    pub fn stamp(&mut self, now_us: i64) {
+        for time in [&mut self.writes_us, &mut self.reads_us, &mut self.layout_us] {
+            if *time == Self::COMMIT {
+                *time = now_us;
+            }
+        }
+    }
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Capture {
     pub level: CaptureLevel,
     /// The numbers of the columns that events leave out.
     pub omitted: Vec<u16>,
+    /// It is no part of the setting, so equality ignores it.
+    #[serde(default)]
+    pub since: CapturedSince,
     #[serde(skip)]
     shape: OnceLock<Shape>,
 }
@@ -43,6 +70,7 @@ impl Capture {
         Self {
             level,
             omitted,
+            since: CapturedSince::default(),
             shape: OnceLock::new(),
         }
     }
@@ -56,7 +84,10 @@ impl Capture {
 /// A table is cloned in order to change it, so the clone computes its shape again.
 impl Clone for Capture {
     fn clone(&self) -> Self {
-        Self::new(self.level, self.omitted.clone())
+        Self {
+            since: self.since,
+            ..Self::new(self.level, self.omitted.clone())
+        }
     }
 }
 

@@ -1,4 +1,5 @@
 //! The catalogue of a branch: the definitions of its base with its own changes, under today's rights.
+//! Only those rights count that had begun at the base.
 //!
 //! Roles, databases, owners, privileges, policies and marks are always the trunk's. So are the
 //! objects through which an owner lends rights to others, and sequences, whose values are shared.
@@ -8,7 +9,7 @@ use std::sync::Arc;
 
 use super::Rules;
 use super::names::with_names_of;
-use crate::catalog::{Acl, Catalog, Key, Object};
+use crate::catalog::{Acl, Catalog, Key, Object, PUBLIC};
 use kernel_base::branch::Branch;
 use kernel_base::branch::registry::Kind;
 use kernel_base::error::Result;
@@ -92,6 +93,7 @@ impl Base {
         }
         (catalog.version, catalog.next_id) = (today.version, today.next_id);
         catalog.branch = Some(Arc::clone(&self.rules));
+        catalog.set_rights_version(self.then.version);
         catalog
     }
 
@@ -118,6 +120,9 @@ impl Base {
                 }
                 return Some(object);
             }
+            _ if then.is_none() => {
+                return current.filter(|new| self.extends_service(new)).cloned();
+            }
             _ => then?.clone(),
         };
         match current {
@@ -141,6 +146,19 @@ impl Base {
             _ => {}
         }
         Some(object)
+    }
+
+    /// True for a function that an upgrade has added to a service since the base. The service's
+    /// clients call it in every branch. A service's own schema is one whose functions have substitutes.
+    fn extends_service(&self, object: &Object) -> bool {
+        let schema = object.meta().parent;
+        let mut substitutes = self.rules.substitutes.values();
+        object.as_function().is_some()
+            && substitutes.any(|substitute| substitute.meta().parent == schema)
+            && self
+                .then
+                .object(schema)
+                .is_some_and(|own| own.name() != PUBLIC)
     }
 
     /// The objects without the temporary ones.
@@ -183,6 +201,7 @@ fn follows_trunk(object: &Object, is_in_base: bool, today: &Catalog) -> bool {
 fn take_rights(object: &mut Object, current: &Object, in_base: impl Fn(&str) -> String) {
     let meta = object.meta_mut();
     (meta.owner, meta.acl) = (current.meta().owner, current.meta().acl.clone());
+    meta.since.clone_from(&current.meta().since);
     match (object, current) {
         (Object::Table(table), Object::Table(current)) => {
             let table = Arc::make_mut(table);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Base, handle_for, is_same_row, key_json, row_json};
+use super::{Base, handle_for, is_same_row, key_json, row_json, with_current_names};
 use crate::catalog::{Catalog, Privileges, Table, denied};
 use crate::exec::{ExecCtx, SystemTables, capture, cost, policies};
 use crate::plan::Expr;
@@ -145,6 +145,7 @@ impl Diff {
         {
             return Ok(None);
         }
-        codec::row::decode(&row, &types).map(Some)
+        let row = codec::row::decode(&row, &types)?;
+        with_current_names(&self.catalog, &self.table, row).map(Some)
     }
 }

@@ -17,8 +17,9 @@ use std::sync::Arc;
 
 use super::writer::{self, RowWriter};
 use super::{ExecCtx, capture};
+use crate::cast::{CastContext, Session, cast_in};
 use crate::catalog::{Actor, Catalog, Meta, NameScope, Table, denied};
-use crate::{Value, bind, json};
+use crate::{DataType, Value, bind, json};
 pub use catalogue::{Base, OwnObjects, is_temporary, own_objects};
 pub use diff::{Diff, changed_tables};
 pub use erased::repair_delta;
@@ -28,7 +29,9 @@ use kernel_base::branch::registry::Record;
 use kernel_base::branch::{Branch, BranchStore, Command, REPORTS_READS, Writer, ended, refused};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{LeaseAsk, Slot, Store, TxnEnv};
-pub use merge::{Conflict, check, conflicts, discard, guard, merge, replace, take_changes};
+pub use merge::{
+    Conflict, check, conflicts, discard, guard, merge, replace, stale_reads, take_changes,
+};
 pub use reads::{digest, hide_personal_keys, reads_of};
 pub use rules::Rules;
 
@@ -152,6 +155,22 @@ fn acting<T>(
     ctx.state = own.state;
     ctx.events.append(&mut own.events);
     result
+}
+
+/// The row with the names that its `regclass` values have in `catalog`. It stores those of the time
+/// when it was written.
+fn with_current_names(catalog: &Catalog, table: &Table, mut row: Vec<Value>) -> Result<Vec<Value>> {
+    let session = Some(Session { catalog, now: None });
+    for (value, column) in row.iter_mut().zip(&table.columns) {
+        let oids = match column.data_type {
+            DataType::Regclass => DataType::Oid,
+            other if other.scalar() == DataType::Regclass => DataType::Oid.array()?,
+            _ => continue,
+        };
+        let oids = cast_in(value, oids, CastContext::Explicit, None)?;
+        *value = cast_in(&oids, column.data_type, CastContext::Explicit, session)?;
+    }
+    Ok(row)
 }
 
 /// Some columns of a row as a JSON object.

@@ -1,6 +1,7 @@
 //! The format of a recorded call. It follows the origin and the tag of its journal record.
 //!
 //! It is the numbers of [`Header`], and then the six [`Parts`] with their lengths, all in LEB128.
+//! The key of the call's random values follows, if it has used any.
 
 use std::sync::Arc;
 
@@ -15,6 +16,7 @@ use kernel_base::clock::Clock;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::damaged;
+use kernel_base::random::{Key, Random};
 use kernel_base::transaction::{Budget, Lease, TxnEnv, Wait};
 
 /// The bound of each of a call's arguments, tape and drawn values.
@@ -96,6 +98,7 @@ pub struct Parts<T> {
     /// The readings of the clock (i64 LE).
     pub readings: T,
     pub tape: T,
+    pub key: Option<Key>,
 }
 
 impl Parts<&[u8]> {
@@ -105,6 +108,7 @@ impl Parts<&[u8]> {
         let parts = parts.as_flattened();
         out.reserve(parts.iter().map(|part| part.len() + 3).sum());
         parts.iter().for_each(|part| put_bytes(out, part));
+        out.extend(self.key.iter().flatten());
     }
 }
 
@@ -139,6 +143,7 @@ impl Call {
             drawn: part()?,
             readings: part()?,
             tape: part()?,
+            key: rest.first_chunk().copied(),
         };
         Some(Self { header, parts })
     }
@@ -188,7 +193,7 @@ impl Call {
         clock.statement_us = Some(header.statement_us.cast_signed()).filter(|us| *us != 0);
         Ok(TxnEnv {
             wall_us: header.wall_us.cast_signed(),
-            seed: header.seed,
+            random: Random::replaying(header.seed, self.parts.key),
             partition: header.partition as u32,
             partitions,
             budget,

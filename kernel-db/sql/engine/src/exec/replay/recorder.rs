@@ -56,8 +56,10 @@ pub(in crate::exec) fn record(
         false => put_all(&mut values, &args),
     }
     ctx.env.clock.record();
+    ctx.env.random.record();
     let (result, noted) = run(def, compiled, args, ctx);
     let readings = ctx.env.clock.take_readings();
+    let key = ctx.env.random.take_key();
     let error = result.as_ref().err();
     if error.is_some_and(|error| error.class() == Class::Retry) {
         return result;
@@ -90,6 +92,7 @@ pub(in crate::exec) fn record(
         } else {
             &[]
         },
+        key,
     };
     let put = |out: &mut Vec<u8>| {
         header.put(out);
@@ -127,7 +130,7 @@ fn header(def: &FunctionDef, ctx: &ExecCtx<'_>) -> Header {
         number: ctx.state.captured.calls,
         wall_us: env.wall_us.cast_unsigned(),
         statement_us: env.clock.statement_us.unwrap_or(0).cast_unsigned(),
-        seed: env.seed,
+        seed: env.random.seed,
         partition: env.partition.into(),
         waited_us: env
             .wait

@@ -9,7 +9,7 @@ use crate::Value;
 use crate::catalog::Index;
 use crate::exec::entries::{self, Entry};
 use crate::exec::write::{WRITE_LOCK, lock_of};
-use crate::exec::{ExecCtx, keys};
+use crate::exec::{ExecCtx, capture, keys};
 use kernel_base::branch::Command;
 use kernel_base::error::{Error, Result};
 use kernel_base::link::RowCopy;
@@ -49,6 +49,8 @@ impl<'r> RowWriter<'r> {
             self.store_row(key, *slot, row.clone(), KeyState::Free, ctx)?;
             if needs_whole_rows {
                 self.report(None, Some(&self.rules.decode(row)?), ctx)?;
+            } else {
+                capture::write_uncaptured(self.rules, || *slot, ctx)?;
             }
         }
         for entry in entries {

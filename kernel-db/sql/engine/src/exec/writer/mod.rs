@@ -204,7 +204,7 @@ impl<'r> RowWriter<'r> {
         self.store_row(patch.key, patch.slot, patch.value, state, ctx)?;
         match patch.old {
             Some(old) => self.report(Some(old), Some(patch.new), ctx),
-            None => Ok(()),
+            None => capture::write_uncaptured(self.rules, || patch.slot, ctx),
         }
     }
 
@@ -223,6 +223,9 @@ impl<'r> RowWriter<'r> {
             } else if let Some(entry) = Entry::of(rules, index, row, ctx)? {
                 entry.hold(ctx.store)?;
                 ctx.write(&entry.key, entry.slot, RowWrite::Delete)?;
+                if ctx.committed.branch.is_some() {
+                    entry.read_freed_values(ctx.store)?;
+                }
             }
         }
         self.report(Some(row), None, ctx)
@@ -328,7 +331,7 @@ impl<'r> RowWriter<'r> {
         if !self.rules.parents.is_empty() || !self.rules.children.is_empty() {
             foreign_keys::note(self.rules, old, new, ctx);
         }
-        capture::write(&self.rules.table, old, new, ctx)?;
+        capture::write(self.rules, old, new, ctx)?;
         triggers::after_row(self.rules, old, new, ctx)
     }
 }

@@ -133,21 +133,6 @@ fn visit(text: &str, mut each: impl FnMut(&Expr)) {
     }
 }
 
-/// The positions of the columns that an expression reads, in the order of their first use.
-pub(super) fn columns_in(table: &Table, text: &str) -> Vec<usize> {
-    let mut positions = Vec::new();
-    visit(text, |e| {
-        let name = match e {
-            Expr::Identifier(name) => Some(name),
-            Expr::CompoundIdentifier(parts) => parts.last(),
-            _ => None,
-        };
-        let position = name.and_then(|name| table.column(&ident(name)));
-        positions.extend(position.filter(|at| !positions.contains(at)));
-    });
-    positions
-}
-
 /// The `Meta::oid`s of the sequences, functions and types that an expression names.
 pub(super) fn objects_in(catalog: &Catalog, text: &str) -> Vec<u32> {
     let mut found = Vec::new();

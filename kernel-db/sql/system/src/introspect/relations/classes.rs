@@ -2,7 +2,7 @@
 //! `pg_rewrite`, `pg_tables` and `pg_views`.
 
 use super::super::deparse;
-use super::super::model::{Class, index_or_primary, indexes, owner, role_name};
+use super::super::model::{Class, checks, index_or_primary, indexes, owner, role_name};
 use super::super::oid::{self, Part};
 use super::super::privileges::acl_of;
 use super::super::rows::{Rows, row, set};
@@ -82,7 +82,7 @@ fn table_class(rows: &mut Rows<'_>, class: Class<'_>, table: &Table) {
         relam = if class.kind() == "v" { 0 } else { oid::HEAP },
         relhasrules = table.materialized.is_some(),
         relnatts = table.visible_columns().len() + table.dropped_columns.len(),
-        relchecks = table.checks.len(),
+        relchecks = checks(table).count(),
         relhasindex = indexes(table).next().is_some(),
         relrowsecurity = table.row_security.is_enabled,
         relforcerowsecurity = table.row_security.is_forced,

@@ -2,7 +2,7 @@
 
 use super::super::definitions;
 use super::super::model::{
-    Class, Constraint, ConstraintKind, action_names, index_or_primary, namespace,
+    Class, Constraint, ConstraintKind, action_names, condition, index_or_primary, namespace,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
@@ -97,7 +97,9 @@ pub(super) fn constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
                     set!(rows; conkey = index.columns.iter().map(number).collect::<Vec<_>>());
                 }
             }
-            ConstraintKind::Check(check) => set!(rows; conbin = &check.expr, connoinherit = false),
+            ConstraintKind::Check(check) => {
+                set!(rows; conbin = condition(table, check), connoinherit = false);
+            }
             ConstraintKind::Foreign(key) => {
                 if let Some(parent) = catalog.table_by_oid(key.parent) {
                     set!(rows;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::super::model::{
-    Class, Constraint, ConstraintKind, constraints, lists_kernel_schema, namespace, schema_comment,
-    schema_names, sequence_owner,
+    Class, Constraint, ConstraintKind, condition, constraints, lists_kernel_schema, namespace,
+    schema_comment, schema_names, sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
@@ -213,7 +213,7 @@ impl Graph<'_, '_> {
                 let part = Part::Index(index.map_or(0, |index| index.id));
                 self.add(self.part(oid::PG_CLASS, &table.meta, part), from, INTERNAL);
             }
-            ConstraintKind::Check(check) => self.uses_expression(from, &check.expr),
+            ConstraintKind::Check(check) => self.uses_expression(from, &condition(table, check)),
             ConstraintKind::Foreign(key) => {
                 let Some(parent) = self.catalog.table_by_oid(key.parent) else {
                     return;

@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 use sqlparser::ast;
 
 use super::super::model::{
-    Class, Constraint, ConstraintKind, action_names, column_name, constraints, database_name,
-    is_accessible, namespace, owner, role_name, schema_names, secured_schema, sequence_owner,
+    Class, Constraint, ConstraintKind, action_names, column_name, condition, constraints,
+    database_name, is_accessible, namespace, owner, role_name, schema_names, secured_schema,
+    sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
@@ -385,7 +386,8 @@ fn table_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
 fn check_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
     for c in standard_constraints(catalog) {
         if let ConstraintKind::Check(check) = c.kind {
-            let text = deparse::expression(catalog, Some(c.table), &check.expr, false);
+            let stored = condition(c.table, check);
+            let text = deparse::expression(catalog, Some(c.table), &stored, false);
             row!(rows; check_clause = format!("({text})"));
             name_beside(rows, catalog, "constraint", c.table, c.name());
         }

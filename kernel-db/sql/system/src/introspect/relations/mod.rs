@@ -9,6 +9,7 @@ mod dependencies;
 pub(super) mod extensions;
 mod information;
 mod kernel;
+mod private;
 mod roles;
 mod routines;
 mod statistics;
@@ -47,9 +48,8 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::Shared
         KERNEL_SCHEMA if table.name == "pg_stat_statements" => None,
         KERNEL_SCHEMA => match kernel::source(&table.name) {
             None => {
-                return kernel_sql_engine::cluster::cluster(ctx)?
-                    .rows(&table.name)
-                    .map(Into::into);
+                let all = kernel_sql_engine::cluster::cluster(ctx)?.rows(&table.name)?;
+                return Ok(private::visible(&catalog, ctx.role(), table, all).into());
             }
             source => source,
         },

@@ -10,6 +10,7 @@ use lineage_rules::{Class, Classified, Image, Images, actor, classify, may_read}
 
 use kernel_base::error::Result;
 use kernel_base::journal::{Mark, Page, damaged};
+use kernel_sql_engine::catalog::Start;
 use kernel_sql_engine::provenance::{CALL, Decoder, Event, EventKind, Origin};
 use kernel_sql_types::quote::qualified;
 use kernel_sql_types::{Value, text};
@@ -137,7 +138,6 @@ impl Flows {
 /// How much of a table's events a reader sees.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sight {
-    Nothing,
     Keys,
     Rows,
 }
@@ -145,6 +145,8 @@ pub(super) enum Sight {
 pub(super) struct Table {
     pub decoder: Decoder,
     pub sight: Sight,
+    /// The reader sees the events after this start, and none without one.
+    since: Option<Start>,
 }
 
 impl Table {
@@ -185,12 +187,20 @@ pub(super) struct Tables(HashMap<u64, Rc<Table>>);
 
 impl Tables {
     /// `sight` takes a table's oid.
-    pub fn learn(&mut self, page: &Page, sight: impl Fn(u32) -> Sight) -> Result<()> {
+    pub fn learn(
+        &mut self,
+        page: &Page,
+        sight: impl Fn(u32) -> (Sight, Option<Start>),
+    ) -> Result<()> {
         for shape in &page.shapes {
             if let Entry::Vacant(place) = self.0.entry(Decoder::id_of(shape)?) {
                 let decoder = Decoder::new(shape)?;
-                let sight = sight(decoder.oid);
-                place.insert(Rc::new(Table { decoder, sight }));
+                let (sight, since) = sight(decoder.oid);
+                place.insert(Rc::new(Table {
+                    decoder,
+                    sight,
+                    since,
+                }));
             }
         }
         Ok(())
@@ -199,6 +209,8 @@ impl Tables {
     /// Visits the visible events of a record, each with its number from 1.
     pub fn decode(
         &self,
+        at: i64,
+        origin: &Origin<'_>,
         mut events: Bytes,
         mut visit: impl FnMut(u64, Decoded) -> Result<()>,
     ) -> Result<()> {
@@ -209,7 +221,11 @@ impl Tables {
             let event = Event::take(&mut events).ok_or_else(damaged)?;
             let table = Rc::clone(self.0.get(&event.shape).ok_or_else(damaged)?);
             number += 1;
-            if table.sight != Sight::Nothing {
+            if table.decoder.note.is_none()
+                && table
+                    .since
+                    .is_some_and(|since| since.precedes(at, origin.transaction))
+            {
                 let values = Values::of(&event, &table)?;
                 let classified = classify(table.name(), event.kind.name(), &values);
                 let is_file = matches!(classified.class, Class::Entry { is_file: true, .. });

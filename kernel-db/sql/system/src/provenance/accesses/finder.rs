@@ -8,14 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lineage_rules::{Action, Classified, judge};
 
-use super::super::events::may_see;
+use super::super::events::visible_since;
 use super::super::relations::{has_purpose, snapshot};
 use super::event::{Agent, Decoded, Flows, Record, Sight, Table, Tables, transaction_subject};
 use super::terms::{GAP, index_pages, term};
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Page, Reader, Span, TermIndexes};
 use kernel_base::transaction::Store;
-use kernel_sql_engine::catalog::Catalog;
+use kernel_sql_engine::catalog::{Catalog, Start};
 use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::ExecCtx;
 use kernel_sql_engine::provenance::{EventKind, Origin};
@@ -94,7 +94,9 @@ impl Visit<'_> {
     /// Visits each visible event with its position.
     pub fn events(&self, mut visit: impl FnMut(u64, Decoded) -> Result<()>) -> Result<()> {
         let placed = |number, event| visit(self.record.after + number, event);
-        self.tables.decode(self.events.clone(), placed)
+        let events = self.events.clone();
+        self.tables
+            .decode(self.record.at, &self.origin, events, placed)
     }
 
     fn has_any(&self, wanted: &Wanted) -> Result<bool> {
@@ -329,15 +331,14 @@ pub(super) fn too_many(message: &str) -> Error {
         .hint("start the period later, with the argument since or with --since")
 }
 
-fn sight(catalog: &Catalog, has_purpose: bool, oid: u32) -> Sight {
-    let table = catalog.table_by_oid(oid);
-    if !catalog.is_superuser() && !table.is_some_and(|own| may_see(catalog, own)) {
-        Sight::Nothing
-    } else if has_purpose && table.is_none_or(|own| own.personal.is_some()) {
+fn sight(catalog: &Catalog, has_purpose: bool, oid: u32) -> (Sight, Option<Start>) {
+    let table = catalog.table_by_oid(oid).map(Arc::as_ref);
+    let sight = if has_purpose && table.is_none_or(|own| own.personal.is_some()) {
         Sight::Keys
     } else {
         Sight::Rows
-    }
+    };
+    (sight, visible_since(catalog, table))
 }
 
 /// The distinct accesses of a transaction.

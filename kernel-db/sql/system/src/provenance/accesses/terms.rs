@@ -6,6 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::event::{Agent, Flows, Record, Sight, Tables};
 use kernel_base::error::Result;
 use kernel_base::journal::{IndexedRecord, Page, Reader, TermIndex, TermIndexes};
+use kernel_sql_engine::catalog::Start;
 
 const PAGES_AT_ONCE: usize = 64;
 pub(super) const GAP: &str = "gap";
@@ -22,7 +23,7 @@ pub fn index_pages(reader: &mut Reader<'_>, indexes: &TermIndexes) -> Result<u64
     let (mut tables, mut indexed) = (Tables::default(), Vec::new());
     for (mark, page) in reader.pages_after(after, PAGES_AT_ONCE)? {
         let page = Page::decode(page)?;
-        tables.learn(&page, |_| Sight::Rows)?;
+        tables.learn(&page, |_| (Sight::Rows, Some(Start::ALWAYS)))?;
         for record in Record::all(mark, &page)? {
             indexed.push(IndexedRecord {
                 after: record.after,
@@ -53,7 +54,7 @@ fn terms(record: &Record, tables: &Tables) -> Result<Vec<u32>> {
         return Ok(Vec::new());
     };
     let (agent, mut flows, mut terms) = (Agent::of(&origin), Flows::default(), Vec::new());
-    tables.decode(events, |_, event| {
+    tables.decode(record.at, &origin, events, |_, event| {
         terms.extend(event.subjects().map(|own| term(&own)));
         flows.add(&event);
         Ok(())

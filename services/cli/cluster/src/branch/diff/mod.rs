@@ -73,6 +73,9 @@ pub async fn run(
         let scope = if args.only.is_empty() { "" } else { " there" };
         println!("branch {} has no changes{scope}", args.branch);
     }
+    if args.only.is_empty() {
+        diff.changed_inputs().await?;
+    }
     Ok(())
 }
 
@@ -211,6 +214,27 @@ impl Diff<'_> {
                 print_detail(&format!("{sign} {row}"));
             }
         }
+        Ok(())
+    }
+
+    async fn changed_inputs(&self) -> Result<()> {
+        let inputs = self.call("dbos_branch.changed_inputs").await?;
+        for input in inputs.iter().take(self.limit) {
+            let table = field(input, "table_name");
+            let name = match (input["path"].as_str(), &input["key"]) {
+                (Some(path), _) => format!("{path} of {}", field(input, "user_name")),
+                (None, Value::Null) => table.to_owned(),
+                (None, key) => format!("{table} {key}"),
+            };
+            let text = format!("changed input: {name}: {}", field(input, "reason"));
+            self.print("input", input, &text);
+        }
+        let count = inputs.len();
+        if self.limit == 0 && count > 0 {
+            let text = format!("{count} inputs have changed");
+            self.print("inputs", &json!({"count": count}), &text);
+        }
+        self.print_rest(count, "changed inputs");
         Ok(())
     }
 

@@ -2,4 +2,4 @@ dbos branch create cleanup
 dbos fs rm --branch cleanup -r /orders
 dbos sql --branch cleanup -c 'DELETE FROM shop.sale'
 dbos branch diff cleanup --stat
-dbos branch drop cleanup
+dbos branch rm cleanup

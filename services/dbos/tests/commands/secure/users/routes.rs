@@ -9,16 +9,16 @@ use crate::dashboard::Foreground;
 const NEWEST: &str = "9223372036854775807";
 
 /// Each query returns the secrets of all users whose rows the role may read.
-const QUERIES: [&str; 8] = [
+const QUERIES: [&str; 6] = [
     "SELECT convert_from(data, 'UTF8') FROM localized_file",
     "SELECT convert_from(payload, 'UTF8') FROM mq.message",
     "SELECT convert_from(payload, 'UTF8') FROM mq.messages",
     "SELECT convert_from(payload, 'UTF8') FROM mq.publication",
     "SELECT convert_from(data, 'UTF8') FROM sched.output",
     "SELECT command FROM sched.step",
-    "SELECT spec FROM sched.launch",
-    "SELECT * FROM sched.environment",
 ];
+/// A share does not cover these.
+const OWNERS_QUERIES: [&str; 2] = ["TABLE sched.launch", "TABLE sched.environment"];
 
 /// The SQLSTATE that a panel shows in place of rows. The other panels of its page still load.
 fn refusal(panel: &str, is_allowed: bool) -> Option<&'static str> {
@@ -145,6 +145,10 @@ impl<'a> Reader<'a> {
         }
         for query in QUERIES {
             check(query, &ok(self.user.command("sql --csv -c").arg(query)));
+        }
+        for query in OWNERS_QUERIES {
+            let found = ok(self.user.command("sql --csv -c").arg(query));
+            assert_eq!(data.is_in(&found), self.user.name == name, "{query}");
         }
         let dashboard = &self.server.dashboard;
         let console = dashboard.post("console", json!({"sql": QUERIES[0]}));

@@ -3,6 +3,8 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
 
 use testkit::Home;
 
@@ -15,6 +17,8 @@ pub fn check(bob: &User<'_>, secrets: &[String]) {
     fails(bob.command("fs ls").env("PGPASSWORD", mistyped), "28P01");
     let id = fs::read_to_string(file(home, ".dbos-cluster")).unwrap();
     assert_eq!(uuid::Uuid::parse_str(&id).unwrap().get_version_num(), 4);
+
+    a_job_stores_no_password(bob);
 
     let everything = "SELECT * FROM pg_settings; SELECT * FROM dbos.nodes; \
         SELECT * FROM dbos.events; SELECT * FROM pg_roles; SELECT version()";
@@ -50,6 +54,34 @@ pub fn check(bob: &User<'_>, secrets: &[String]) {
         for secret in secrets.iter().map(String::as_str).chain(fixed) {
             assert!(!content.contains(secret), "{place} shows {secret}");
         }
+    }
+}
+
+fn a_job_stores_no_password(bob: &User<'_>) {
+    let url = bob.url.replace("bob@", &format!("bob:{PASSWORD}@"));
+    for line in [
+        "job submit --hold -- true",
+        "cron add never @yearly -- true",
+        "service create none --replicas 0 -- true",
+    ] {
+        let mut command = bob.command(line);
+        command.env("DATABASE_URL", &url);
+        ok(command.env("OTHER_URL", "postgres://bob:for-another@h/d"));
+    }
+    let slurm = crate::secure::json(bob.home, "slurm env");
+    let mut sbatch = Command::new(Path::new(slurm["folder"].as_str().unwrap()).join("sbatch"));
+    sbatch
+        .args(["--hold", "--wrap", "true"])
+        .envs(bob.home.environment());
+    ok(sbatch
+        .env("DBOS_CLUSTER_URL", &bob.url)
+        .env("PGPASSWORD", PASSWORD));
+    for table in ["environment", "cron", "service_version"] {
+        let stored = ok(bob
+            .command("sql --csv -c")
+            .arg(format!("TABLE sched.{table}")));
+        assert!(stored.contains("for-another"), "{table}");
+        assert!(!stored.contains(PASSWORD), "{table}");
     }
 }
 

@@ -4,8 +4,8 @@
 
 use std::time::{Duration, Instant};
 
-use hyper::header::{DATE, RETRY_AFTER};
-use hyper::{Response, StatusCode};
+use hyper::header::{DATE, LOCATION, RETRY_AFTER};
+use hyper::{Response, StatusCode, Uri};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const BACKOFF_MAX: Duration = Duration::from_secs(8);
@@ -47,6 +47,7 @@ pub fn meaning(response: &Response<Vec<u8>>) -> Meaning {
             let seconds = header(response, RETRY_AFTER.as_str()).and_then(|s| s.parse().ok());
             Meaning::Throttled(Duration::from_secs(seconds.unwrap_or(0)).min(RETRY_AFTER_MAX))
         }
+        _ if status == StatusCode::REQUEST_TIMEOUT => Meaning::Fault,
         _ if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED => Meaning::Fault,
         code => Meaning::Refused(hint(response, code)),
     }
@@ -69,9 +70,21 @@ fn hint(response: &Response<Vec<u8>>, code: &str) -> String {
         "the clocks of this machine and of the server differ: set the wrong one".into()
     } else if let Some(region) = region.filter(|name| is_word(name) && code != "AccessDenied") {
         format!("the bucket is in the region {region}: check --s3-region and the endpoint")
+    } else if response.status().is_redirection() {
+        format!(
+            "the server redirects to {}, and no redirect is followed: pass the bucket's own \
+             endpoint with --s3-endpoint",
+            redirected_host(response).unwrap_or_else(|| "another address".into())
+        )
     } else {
         "check the endpoint, the region and the credentials, and that the bucket exists".into()
     }
+}
+
+/// The rest of the location may hold the signature.
+fn redirected_host(response: &Response<Vec<u8>>) -> Option<String> {
+    let location: Uri = header(response, LOCATION.as_str())?.parse().ok()?;
+    location.host().map(str::to_owned)
 }
 
 pub fn header<'a>(response: &'a Response<Vec<u8>>, name: &str) -> Option<&'a str> {
@@ -140,6 +153,7 @@ mod tests {
         let none = ("server", "s3");
         let long_ago = ("date", "Tue, 15 Nov 1994 08:12:31 GMT");
         let region = ("x-amz-bucket-region", "eu-west-1");
+        let moved = ("location", "https://b.example/x?X-Amz-Signature=secret");
         for (status, header, code, message, cause) in [
             (403, none, "AccessDenied", "Request has expired", "clocks"),
             (403, none, "RequestTimeTooSkewed", "", "clocks"),
@@ -152,12 +166,19 @@ mod tests {
                 "session token",
             ),
             (301, region, "PermanentRedirect", "", "eu-west-1"),
+            (307, moved, "TemporaryRedirect", "", "to b.example,"),
+            (307, none, "", "", "redirects"),
             (403, region, "AccessDenied", "Access Denied", "credentials"),
         ] {
             let found = meaning_of(status, header, code, message);
             let is_named = matches!(&found, Meaning::Refused(hint) if hint.contains(cause));
             assert!(is_named, "{code}: {found:?}");
         }
+    }
+
+    #[test]
+    fn a_timeout_without_a_code_is_repeated() {
+        assert_eq!(meaning_of(408, ("server", "s3"), "", ""), Meaning::Fault);
     }
 
     #[test]

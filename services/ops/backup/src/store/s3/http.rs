@@ -1,15 +1,16 @@
 //! One HTTP exchange with a store's endpoint. It follows no redirect, and uses no proxy.
 //!
-//! A deadline bounds silence, not the transfer, so a slow link only delays a request.
+//! A deadline bounds silence, not the transfer, so a slow link only delays a request. A silent
+//! upload may be lost, or still be in buffers on its way. It goes on, and a second attempt starts
+//! beside it. The first response counts.
 
 use std::convert::Infallible;
 use std::error::Error;
-use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use dbos_operation::{Result, cannot};
+use dbos_operation::{Result, cannot, notify};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
@@ -18,6 +19,7 @@ use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::{Client, ResponseFuture};
 use hyper_util::rt::TokioExecutor;
 use tokio::runtime::{Handle, Runtime};
+use tokio::task::JoinSet;
 
 use super::Guard;
 
@@ -41,7 +43,7 @@ pub struct Http {
     pub silence_max: Duration,
 }
 
-/// The last sign of life of an exchange.
+/// The last sign of life of an attempt.
 struct Activity {
     at: Instant,
     /// Of the upload, until the response begins.
@@ -73,38 +75,52 @@ impl Http {
     /// response's body is cut off somewhere beyond `bytes_max`.
     pub fn exchange(
         &self,
-        request: Request<Bytes>,
+        request: &dyn Fn() -> Result<Request<Bytes>>,
         bytes_max: u64,
         guard: Guard<'_>,
     ) -> Result<Result<Response<Vec<u8>>, String>> {
-        let activity = Arc::new(Mutex::new(Activity {
-            at: Instant::now(),
-            sent_bytes: 0,
-        }));
-        let response = (self.transport)(request.map(|data| in_pieces(data, activity.clone())));
-        let response = read(response, bytes_max, activity.clone());
         let (sender, receiver) = std::sync::mpsc::channel();
-        let task = self
-            .handle
-            .spawn(async move { sender.send(response.await).is_ok() });
-        let result = loop {
-            match receiver.recv_timeout(GUARD_INTERVAL) {
-                Ok(response) => break Ok(response.map_err(|error| root_cause(&*error))),
-                Err(RecvTimeoutError::Disconnected) => break Ok(Err("it was cancelled".into())),
-                Err(RecvTimeoutError::Timeout) => {}
-            }
-            if let Err(failure) = guard() {
-                break Err(failure);
-            }
-            let last = lock(&activity);
-            let draining_s = last.sent_bytes.min(BUFFERED_BYTES_MAX) / DRAINED_BYTES_PER_S;
-            if last.at.elapsed() > self.silence_max + Duration::from_secs(draining_s) {
-                let silent_s = last.at.elapsed().as_secs();
-                break Ok(Err(format!("no response for {silent_s} s")));
-            }
+        // Dropping the set ends the other attempts.
+        let mut tasks = JoinSet::new();
+        let mut start = || -> Result<SharedActivity> {
+            let activity = Arc::new(Mutex::new(Activity {
+                at: Instant::now(),
+                sent_bytes: 0,
+            }));
+            let request = request()?.map(|data| in_pieces(data, activity.clone()));
+            let response = read((self.transport)(request), bytes_max, activity.clone());
+            let sender = sender.clone();
+            tasks.spawn_on(
+                async move { drop(sender.send(response.await)) },
+                &self.handle,
+            );
+            Ok(activity)
         };
-        task.abort();
-        result
+        let mut attempts = vec![start()?];
+        let mut patience = self.silence_max;
+        loop {
+            if let Ok(response) = receiver.recv_timeout(GUARD_INTERVAL) {
+                return Ok(response.map_err(|error| root_cause(&*error)));
+            }
+            guard()?;
+            let silences = attempts.iter().map(|attempt| lock(attempt).at.elapsed());
+            let silence = silences.min().unwrap_or_default();
+            let cause = format!("no response for {} s", silence.as_secs());
+            if silence > self.silence_max && !self.may_be_draining(&attempts[0]) {
+                return Ok(Err(cause));
+            }
+            if silence > patience {
+                notify(format!("S3: {cause}; sending the upload once more"));
+                attempts.push(start()?);
+                patience *= 2;
+            }
+        }
+    }
+
+    fn may_be_draining(&self, attempt: &SharedActivity) -> bool {
+        let last = lock(attempt);
+        let draining_s = last.sent_bytes.min(BUFFERED_BYTES_MAX) / DRAINED_BYTES_PER_S;
+        last.at.elapsed() <= self.silence_max + Duration::from_secs(draining_s)
     }
 }
 
@@ -178,23 +194,26 @@ mod tests {
 
     const SILENCE: Duration = Duration::from_secs(2);
     const PIECES: usize = 30;
+    const LARGE: usize = 8 << 20;
 
     /// Sends `data` to a server that `serve` plays, and returns the response's body.
-    fn exchange(data: Vec<u8>, serve: fn(TcpStream)) -> Result<Vec<u8>, String> {
+    fn exchange(data: Vec<u8>, serve: fn(TcpListener)) -> Result<Vec<u8>, String> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let request = Request::put(format!("http://{}/", listener.local_addr().unwrap()))
             .header("content-length", data.len())
-            .body(data.into());
-        std::thread::spawn(move || serve(listener.accept().unwrap().0));
+            .body(Bytes::from(data))
+            .unwrap();
+        std::thread::spawn(move || serve(listener));
         let mut http = Http::new("http").unwrap();
         http.silence_max = SILENCE;
-        let response = http.exchange(request.unwrap(), 1000, &|| Ok(())).unwrap();
-        response.map(Response::into_body)
+        let response = http.exchange(&|| Ok(request.clone()), 1000, &|| Ok(()));
+        response.unwrap().map(Response::into_body)
     }
 
     #[test]
     fn a_transfer_that_makes_progress_has_no_deadline() {
-        let slowly = |mut client: TcpStream| {
+        let slowly = |listener: TcpListener| {
+            let (mut client, _) = listener.accept().unwrap();
             for _ in 0..PIECES {
                 std::thread::sleep(SILENCE / 20);
                 client.read_exact(&mut [0; 10_000]).unwrap();
@@ -214,9 +233,37 @@ mod tests {
         assert_eq!(body, Ok(vec![b'x'; PIECES]));
     }
 
+    /// Reads two attempts of a large upload, and responds to the one with this index.
+    fn respond_to(listener: &TcpListener, index: usize) {
+        let accept = |()| {
+            let (mut client, _) = listener.accept().unwrap();
+            client.read_exact(&mut vec![0; LARGE]).unwrap();
+            client
+        };
+        let mut clients: [TcpStream; 2] = [(); 2].map(accept);
+        let client = &mut clients[index];
+        write!(
+            client,
+            "HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n{index}"
+        )
+        .unwrap();
+        let _ = client.read_to_end(&mut Vec::new());
+    }
+
+    #[test]
+    fn a_silent_upload_is_repeated_and_the_first_response_counts() {
+        let lost = exchange(vec![0; LARGE], |listener| respond_to(&listener, 1));
+        assert_eq!(lost, Ok(b"1".to_vec()));
+        let slow = exchange(vec![0; LARGE], |listener| respond_to(&listener, 0));
+        assert_eq!(slow, Ok(b"0".to_vec()));
+    }
+
     #[test]
     fn silence_ends_a_request() {
-        let silent = |mut client: TcpStream| drop(client.read_to_end(&mut Vec::new()));
+        let silent = |listener: TcpListener| {
+            let (mut client, _) = listener.accept().unwrap();
+            let _ = client.read_to_end(&mut Vec::new());
+        };
         let cause = exchange(vec![0; 10], silent).unwrap_err();
         assert!(cause.starts_with("no response for"), "{cause}");
     }

@@ -241,7 +241,7 @@ impl Bucket {
             (call.guard)()?;
             let exchanged = self
                 .http
-                .exchange(call.request()?, call.bytes_max, call.guard);
+                .exchange(&|| call.request(), call.bytes_max, call.guard);
             let (cause, meaning) = match exchanged? {
                 Ok(response) if response.status().is_success() => return Ok(Some(response)),
                 Ok(response) => (errors::describe(&response), errors::meaning(&response)),

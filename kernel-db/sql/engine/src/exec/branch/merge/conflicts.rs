@@ -1,10 +1,14 @@
 //! The list of a merge's conflicts. It shows a role only what that role may read.
 
+use std::cell::OnceCell;
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use super::{Goal, Merge, sees_all};
-use crate::catalog::{Object, Privileges, Table};
-use crate::exec::branch::{acting, database_of, handle_for, key_json, row_json};
+use crate::catalog::{Catalog, Object, Privileges, Table};
+use crate::exec::branch::{
+    acting, database_of, handle_for, key_json, row_json, with_current_names,
+};
 use crate::exec::{ExecCtx, capture, policies, row_bytes, writer};
 use crate::{Value, bind};
 use kernel_base::error::{Class, Error, Result};
@@ -32,6 +36,8 @@ pub(super) struct Conflicts {
     /// The table, the key and the reason of each.
     seen: HashSet<(String, Option<String>, String)>,
     bytes: u64,
+    /// See [`Merge::shown`].
+    catalog: OnceCell<Arc<Catalog>>,
 }
 
 /// The row that a conflict is about.
@@ -61,6 +67,7 @@ impl Conflicts {
             listed_max,
             seen: HashSet::new(),
             bytes: 0,
+            catalog: OnceCell::new(),
         }
     }
 
@@ -98,20 +105,34 @@ impl Conflicts {
 }
 
 impl Merge {
+    /// A conflict shows rows of the base, so only the rights of that time count.
+    fn shown(&self) -> &Arc<Catalog> {
+        self.conflicts.catalog.get_or_init(|| {
+            let mut catalog = Catalog::clone(&self.today);
+            catalog.set_rights_version(self.base.then.version);
+            Arc::new(catalog)
+        })
+    }
+
     fn may_read(&self, table: &Table) -> bool {
-        self.today
-            .allows(self.role, table.secured(), Privileges::SELECT)
-            && (table.personal.is_none() || self.today.scope().purpose.is_none())
+        // A grant to pg_database_owner means the owner of the table's database.
+        handle_for(self.shown(), table, self.role).allows(
+            self.role,
+            table.secured(),
+            Privileges::SELECT,
+        ) && (table.personal.is_none() || self.today.scope().purpose.is_none())
     }
 
     fn conflict(&self, table: &Table, subject: Subject<'_>, reason: &str) -> Result<Conflict> {
+        let catalog = handle_for(self.shown(), table, self.role);
         let is_visible =
-            self.may_read(table) && (subject.is_own || !self.today.is_restricted(self.role, table));
-        let key = subject.row.filter(|_| is_visible);
+            self.may_read(table) && (subject.is_own || !catalog.is_restricted(self.role, table));
+        let key_of =
+            |row: &[Value]| key_json(table, &with_current_names(&catalog, table, row.to_vec())?);
         Ok(Conflict {
             database: self.database_of(table.meta.parent),
             table: qualified(&table.schema, &table.name),
-            key: key.map(|row| key_json(table, row)).transpose()?,
+            key: subject.row.filter(|_| is_visible).map(key_of).transpose()?,
             reason: reason.to_owned(),
             rows: [Value::Null, Value::Null, Value::Null],
         })
@@ -165,7 +186,7 @@ impl Merge {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<[Value; 3]> {
         let mut shown = [Value::Null, Value::Null, Value::Null];
-        let catalog = handle_for(&self.today, table, self.role);
+        let catalog = handle_for(self.shown(), table, self.role);
         if catalog.require_visible(&table.meta).is_err() {
             return Ok(shown);
         }
@@ -185,7 +206,8 @@ impl Merge {
                     continue;
                 }
                 capture::read(table, row, false, ctx)?;
-                *value = row_json(table, Some(row))?;
+                let row = with_current_names(&catalog, table, row.to_vec())?;
+                *value = row_json(table, Some(&row))?;
             }
             Ok(())
         })?;

@@ -39,6 +39,7 @@ use apply::Queues;
 use choices::Choices;
 pub use conflicts::Conflict;
 use conflicts::Conflicts;
+use kernel_base::branch::reads::Unstored;
 use kernel_base::branch::registry::{Mark, Record};
 use kernel_base::branch::{Changes, Pages, Space};
 use kernel_base::error::{Error, Result};
@@ -178,6 +179,23 @@ pub fn conflicts(
     Ok(merge.conflicts.into_listed())
 }
 
+/// `dbos_branch_stale_reads`: the trunk's changes in what the branch of a job has read. `snapshot` is
+/// the trunk's, and not older than `unstored`.
+pub fn stale_reads(
+    record: Record,
+    unstored: Unstored,
+    snapshot: &mut dyn Store,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<Conflict>> {
+    require_trunk(ctx.env, "list the changed inputs of a branch")?;
+    let mut merge = Merge::new(Goal::List, record, Source::Executor, ctx)?;
+    let catalog = Arc::clone(ctx.catalog());
+    let ctx = &mut ExecCtx::new(snapshot, ctx.env, &catalog, ctx.system);
+    let compared = merge.list_stale_reads(unstored, ctx);
+    capture::finish(compared, ctx)?;
+    Ok(merge.conflicts.into_listed())
+}
+
 /// True if no policy and no purpose hides a row from the role.
 fn sees_all(catalog: &Catalog, role: u32) -> bool {
     catalog.is_superuser_role(role) && catalog.scope().purpose.is_none()
@@ -251,7 +269,12 @@ impl Merge {
             }
         }
         let transaction_id = ctx.state.captured.transaction;
-        let facts = serde_json::json!({"name": self.record.name, "transaction_id": transaction_id});
+        let owner = self.today.role_by_oid(self.record.owner);
+        let facts = serde_json::json!({
+            "name": self.record.name,
+            "owner": owner.map(|role| &role.name),
+            "transaction_id": transaction_id,
+        });
         let facts = Value::Jsonb(crate::json::canonical(&facts.to_string())?.into());
         for oid in &self.base.rules.recorders {
             if let Some(def) = self.today.object(*oid).and_then(Object::as_function) {

@@ -4,16 +4,17 @@
 //! which it owns, as with CASCADE or a rename.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::catalog::{Catalog, Object, Privileges, Table, denied};
-use crate::exec::branch::OwnObjects;
+use crate::exec::branch::{OwnObjects, database_of, handle_in};
 use kernel_base::error::Result;
 
 pub(super) struct ObjectRights<'a> {
     pub role: u32,
-    pub trunk: &'a Catalog,
+    pub trunk: &'a Arc<Catalog>,
     /// The trunk with `objects`.
-    pub merged: &'a Catalog,
+    pub merged: &'a Arc<Catalog>,
     pub objects: &'a OwnObjects,
 }
 
@@ -63,7 +64,18 @@ impl ObjectRights<'_> {
         let owner = object
             .secured()
             .map_or(object.meta().owner, |secured| secured.owner());
-        self.trunk.has_privileges_of(self.role, owner)
+        self.rights_at(object).has_privileges_of(self.role, owner)
+    }
+
+    /// A handle in the object's database, on which the members of `pg_database_owner` depend.
+    fn rights_at(&self, object: &Object) -> Arc<Catalog> {
+        let is_in_new_schema = database_of(self.trunk, object.meta().parent).0 == 0;
+        let catalog = if is_in_new_schema {
+            self.merged
+        } else {
+            self.trunk
+        };
+        handle_in(catalog, object.meta(), self.role)
     }
 
     /// The changed objects that the role owns, and those whose change follows from theirs.
@@ -116,7 +128,8 @@ impl ObjectRights<'_> {
         let require = |oid, privileges| {
             let secured = self.merged.object(oid).and_then(Object::secured);
             secured.map_or(Ok(()), |secured| {
-                self.merged.require_of(self.role, secured, privileges)
+                self.rights_at(new)
+                    .require_of(self.role, secured, privileges)
             })
         };
         if old.map(|old| old.meta().parent) != Some(new.meta().parent) {

@@ -17,7 +17,7 @@ use crate::cluster::cluster;
 use crate::exec::branch::reads::{has_indexes, slot_of};
 use crate::exec::branch::{acting, is_same_row, reads_of};
 use crate::exec::{ExecCtx, keys};
-use kernel_base::branch::reads::{Span, TableReads};
+use kernel_base::branch::reads::{Span, TableReads, Unstored};
 use kernel_base::branch::registry::Mark;
 use kernel_base::branch::{Change, LockKind, TakenLock, table_of};
 use kernel_base::error::Result;
@@ -26,6 +26,9 @@ use kernel_base::transaction::{Purpose, RowLock, Scan};
 
 /// A holder on the trunk may keep its lock for good, so the merge of an atomic job gives up.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(10);
+const LOST: &str = "a node has stopped, and lost the record of its reads";
+const STALE_BEFORE_REBASE: &str =
+    "before a rebase, the trunk had changed something that the branch had read";
 
 #[derive(Default)]
 pub(super) struct Validation {
@@ -41,7 +44,7 @@ pub(super) struct Validation {
 
 impl Validation {
     fn is_of_job(&self) -> bool {
-        self.marks.contains(&Mark::Atomic) || self.marks.contains(&Mark::Serializable)
+        self.marks.iter().any(|mark| mark.is_of_job())
     }
 
     fn is_due(&self) -> bool {
@@ -98,7 +101,7 @@ impl Merge {
                 if error.sqlstate() == sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE
                     && self.validation.is_of_job() =>
             {
-                self.add_branch_conflict("a node has stopped, and lost the record of its reads");
+                self.add_branch_conflict(LOST);
                 Ok(Vec::new())
             }
             reads => reads,
@@ -142,9 +145,7 @@ impl Merge {
             return Ok(());
         }
         if self.validation.marks.contains(&Mark::StaleReads) {
-            let reason =
-                "before a rebase, the trunk had changed something that the branch had read";
-            self.add_branch_conflict(reason);
+            self.add_branch_conflict(STALE_BEFORE_REBASE);
         }
         for (target, row) in std::mem::take(&mut self.validation.lock_rows) {
             let Some(check) = &target.lock_check else {
@@ -166,6 +167,22 @@ impl Merge {
             .budget
             .restore_lock_timeout(ctx.env.context.as_deref());
         Ok(())
+    }
+
+    pub(super) fn list_stale_reads(
+        &mut self,
+        unstored: Unstored,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        let branch = self.record.branch;
+        if Mark::all_of(branch, ctx.store)?.contains(&Mark::StaleReads) {
+            self.add_branch_conflict(STALE_BEFORE_REBASE);
+        }
+        let Some(reads) = unstored.complete(branch, ctx.store)? else {
+            self.add_branch_conflict(LOST);
+            return Ok(());
+        };
+        self.compare_reads(reads, ctx)
     }
 
     /// Locks what the branch has read, and finds the trunk's changes in it.

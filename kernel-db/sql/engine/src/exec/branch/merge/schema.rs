@@ -187,7 +187,7 @@ impl Merge {
         let rights = ObjectRights {
             role: self.role,
             trunk: &self.trunk,
-            merged: &merged,
+            merged: &Arc::new(merged),
             objects: &objects,
         };
         rights.require()?;

@@ -1,0 +1,81 @@
+-- A reader's share omits private entries, all that is below a private directory, and detached rows.
+
+-- False if a directory is detached, or if it or one above it is private. The root's mode does not
+-- count, because its owner has shared it. Nor does a directory that no longer exists.
+CREATE OR REPLACE FUNCTION fs.is_open_directory(in_home int8, in_user text, in_path text) RETURNS bool
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, public, pg_temp AS $$
+DECLARE
+    folder text := '/';
+    entry  text;
+BEGIN
+    IF starts_with(in_path, '~') THEN
+        RETURN false;
+    END IF;
+    FOREACH entry IN ARRAY string_to_array(substring(in_path, 2), '/') LOOP
+        PERFORM 1 FROM directory WHERE home = in_home AND user_name = in_user AND parent = folder AND name = entry
+                                   AND kind = 0 AND fs.is_private(0, mode);
+        IF FOUND THEN
+            RETURN false;
+        END IF;
+        folder := fs.child_path(folder, entry);
+    END LOOP;
+    RETURN true;
+END
+$$;
+
+-- True if a reader sees an inode under its name in in_parent, or under any name if it has none there.
+--
+-- For a row of the past, the kernel asks at both times. A file that is private now thereby closes its
+-- past, and one that is gone does not. Any role may call this, so it takes no name that one could guess.
+CREATE OR REPLACE FUNCTION fs.is_shown(in_home int8, in_inode int8, in_parent text) RETURNS bool
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
+DECLARE
+    tree    text;
+    e       record;
+    is_open bool;
+    shown   bool;
+BEGIN
+    SELECT user_name INTO tree FROM fs.access WHERE home = in_home;
+    FOR e IN SELECT parent, kind, mode FROM directory WHERE home = in_home AND user_name = tree AND file_id = in_inode LOOP
+        IF fs.is_private(e.kind, e.mode) THEN
+            RETURN false;
+        END IF;
+        CONTINUE WHEN shown AND e.parent IS DISTINCT FROM in_parent;
+        is_open := fs.is_open_directory(in_home, tree, e.parent);
+        IF e.parent = in_parent THEN
+            RETURN is_open;
+        END IF;
+        shown := is_open;
+    END LOOP;
+    RETURN coalesce(shown, true);
+END
+$$;
+
+DROP POLICY IF EXISTS reads ON directory;
+CREATE POLICY reads ON directory FOR SELECT USING (
+    fs.may(home, user_name, 'write') OR (fs.may(home, user_name, 'read') AND fs.is_shown(home, file_id, parent)));
+
+DROP POLICY IF EXISTS reads ON fs.xattr;
+CREATE POLICY reads ON fs.xattr FOR SELECT USING (
+    fs.may(home, user_name, 'write') OR (fs.may(home, user_name, 'read') AND fs.is_shown(home, inode, NULL)));
+
+DROP POLICY IF EXISTS reads ON localized_file;
+CREATE POLICY reads ON localized_file FOR SELECT USING (
+    fs.may(home, NULL, 'write') OR (fs.may(home, NULL, 'read') AND fs.is_shown(home, file_id, NULL)));
+
+-- The policy of parallel_file reads this table.
+DROP POLICY IF EXISTS reads ON fs.parallel_home;
+CREATE POLICY reads ON fs.parallel_home FOR SELECT USING (
+    fs.may(home, NULL, 'write') OR (fs.may(home, NULL, 'read') AND fs.is_shown(home, file_id, NULL)));
+
+-- A proof also says whether the caller is only a reader.
+CREATE OR REPLACE FUNCTION fs.sign_proof(in_home int8, in_user text, in_right text, in_key text) RETURNS bytea
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+    SELECT sha256(convert_to(concat_ws(':', extract(epoch FROM now()), in_right, in_home, in_user, in_key), 'UTF8'))
+$$;
+
+CREATE OR REPLACE VIEW fs.read_proofs AS
+SELECT u.home, u.user_name,
+       CASE WHEN fs.may(u.home, u.user_name, 'write') THEN fs.sign_proof(u.home, u.user_name, 'write', k.key)
+            WHEN fs.may(u.home, u.user_name, 'read') THEN fs.sign_proof(u.home, u.user_name, 'read', k.key) END AS proof
+FROM fs_user u, fs.proof_key k WHERE k.id = 0;

@@ -1,1 +1,0 @@
-SELECT coalesce(sum(missed), 0)::int8 FROM mq.topic_cursor WHERE home = $1 AND shard = $2

@@ -1,0 +1,82 @@
+//! Widens the numbers of sums, averages and quotients. DataFusion lets a sum wrap around, and gives
+//! a quotient only four more decimal places than its dividend.
+
+use datafusion::arrow::datatypes::{DECIMAL256_MAX_PRECISION, DataType, TimeUnit};
+use datafusion::common::tree_node::TreeNode;
+use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::logical_expr::{Expr, Operator, cast};
+
+use super::{aggregate_mut, type_of};
+
+/// DataFusion adds four, so a quotient has at least 20 decimal places.
+const DIVIDEND_SCALE: i8 = 16;
+/// Ten billion numbers with so many digits fit into 128 bits.
+const SUMMAND_DIGITS_MAX: u8 = 28;
+
+/// Returns true if it has changed the expression.
+pub fn widen(expr: &mut Expr, schema: &DFSchema) -> bool {
+    if let Expr::BinaryExpr(binary) = expr {
+        if binary.op != Operator::Divide {
+            return false;
+        }
+        let left = type_of(&binary.left, schema);
+        let right = type_of(&binary.right, schema);
+        let is_exact = |own: &DataType| own.is_decimal() || own.is_integer();
+        let is_numeric =
+            left.is_decimal() && is_exact(&right) || is_exact(&left) && right.is_decimal();
+        let wider = is_numeric.then(|| dividend(&left));
+        return cast_in_place(&mut binary.left, wider);
+    }
+    let Some((name, [value])) = aggregate_mut(expr) else {
+        return false;
+    };
+    let wider = match (name.as_str(), type_of(value, schema)) {
+        ("sum", DataType::Int64 | DataType::UInt64) if is_bigint(value, schema) => {
+            Some(DataType::Decimal128(20, 0))
+        }
+        ("sum", DataType::Decimal128(digits, scale)) if digits > SUMMAND_DIGITS_MAX => {
+            Some(DataType::Decimal256(digits, scale))
+        }
+        ("sum" | "avg", DataType::Duration(TimeUnit::Nanosecond)) => {
+            Some(DataType::Duration(TimeUnit::Microsecond))
+        }
+        ("avg", own) if own.is_decimal() => Some(dividend(&own)),
+        _ => None,
+    };
+    cast_in_place(value, wider)
+}
+
+fn cast_in_place(expr: &mut Expr, to: Option<DataType>) -> bool {
+    let Some(to) = to else {
+        return false;
+    };
+    *expr = cast(std::mem::take(expr), to);
+    true
+}
+
+fn dividend(own: &DataType) -> DataType {
+    let (digits, scale) = match *own {
+        DataType::Decimal128(digits, scale) | DataType::Decimal256(digits, scale) => {
+            (digits, scale)
+        }
+        _ => (20, 0),
+    };
+    let added = DIVIDEND_SCALE.saturating_sub(scale).max(0);
+    let digits = digits + added.unsigned_abs();
+    DataType::Decimal256(digits.min(DECIMAL256_MAX_PRECISION), scale + added)
+}
+
+/// False if only DataFusion's wide literals make the expression a `bigint`. The kernel's sum of it is
+/// then a `bigint` too, and is divided as an integer.
+fn is_bigint(expr: &Expr, schema: &DFSchema) -> bool {
+    let found = expr.exists(|part| {
+        Ok(match part {
+            Expr::Literal(ScalarValue::Int64(Some(number)), _) => i32::try_from(*number).is_err(),
+            Expr::Literal(..) | Expr::Column(_) | Expr::Cast(_) | Expr::ScalarFunction(_) => {
+                matches!(type_of(part, schema), DataType::Int64 | DataType::UInt64)
+            }
+            _ => false,
+        })
+    });
+    found.unwrap_or(true)
+}

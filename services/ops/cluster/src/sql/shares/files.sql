@@ -1,1 +1,0 @@
-SELECT 'files' AS kind, user_name AS name, role, privilege FROM fs.shares WHERE is_valid

@@ -1,1 +1,0 @@
-SELECT kind, name, role, privilege FROM mq.shares WHERE is_valid
