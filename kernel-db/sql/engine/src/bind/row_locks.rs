@@ -14,32 +14,8 @@ impl Binder<'_> {
     pub(super) fn row_locks(&mut self, query: &ast::Query, bound: &mut Query) -> Result<()> {
         for clause in &query.locks {
             let (mode, of) = lock_strength(clause);
-            let what = match mode {
-                LockMode::Update => "FOR UPDATE",
-                LockMode::NoKeyUpdate => "FOR NO KEY UPDATE",
-                LockMode::Share => "FOR SHARE",
-                LockMode::KeyShare => "FOR KEY SHARE",
-            };
-            let refused = |with: &str| {
-                Err(Error::new(
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    format!("{what} is not allowed with {with}"),
-                ))
-            };
-            if bound.distinct || !bound.distinct_on.is_empty() {
-                return refused("DISTINCT clause");
-            }
-            let QueryBody::Select {
-                grouping, windows, ..
-            } = &bound.body
-            else {
-                return refused("UNION/INTERSECT/EXCEPT or VALUES");
-            };
-            if grouping.is_some() {
-                return refused("GROUP BY clause or aggregate functions");
-            }
-            if !windows.is_empty() {
-                return refused("window functions");
+            if let Some(obstacle) = obstacle_to_locks(bound) {
+                return Err(not_allowed(mode, obstacle));
             }
             let wait = match clause.nonblock {
                 None => WaitPolicy::Wait,
@@ -48,9 +24,10 @@ impl Binder<'_> {
             };
             let lock = RowLock { mode, wait };
             self.authorize_locks(bound, of.as_deref())?;
-            if !add_locks(bound, of.as_deref(), lock)
+            if !add_locks(bound, of.as_deref(), lock, false)?
                 && let Some(of) = of
             {
+                let what = clause_name(mode);
                 let message =
                     format!("relation \"{of}\" in {what} clause not found in FROM clause");
                 return Err(Error::new(sqlstate::UNDEFINED_TABLE, message));
@@ -60,53 +37,88 @@ impl Binder<'_> {
     }
 }
 
+fn clause_name(mode: LockMode) -> &'static str {
+    match mode {
+        LockMode::Update => "FOR UPDATE",
+        LockMode::NoKeyUpdate => "FOR NO KEY UPDATE",
+        LockMode::Share => "FOR SHARE",
+        LockMode::KeyShare => "FOR KEY SHARE",
+    }
+}
+
+/// The part of the query that makes its rows differ from those of its tables.
+fn obstacle_to_locks(query: &Query) -> Option<&'static str> {
+    if query.distinct || !query.distinct_on.is_empty() {
+        return Some("DISTINCT clause");
+    }
+    let QueryBody::Select {
+        grouping, windows, ..
+    } = &query.body
+    else {
+        return Some("UNION/INTERSECT/EXCEPT or VALUES");
+    };
+    if grouping.is_some() {
+        return Some("GROUP BY clause or aggregate functions");
+    }
+    (!windows.is_empty()).then_some("window functions")
+}
+
+fn not_allowed(mode: LockMode, obstacle: &str) -> Error {
+    let message = format!("{} is not allowed with {obstacle}", clause_name(mode));
+    Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+        .hint("lock the rows in a plain subquery, or name the tables to lock with OF")
+}
+
 /// Locks the rows of the relation `of`, or of all relations in the query's FROM. Returns whether
 /// there is such a relation.
-fn add_locks(query: &mut Query, of: Option<&str>, lock: RowLock) -> bool {
+fn add_locks(query: &mut Query, of: Option<&str>, lock: RowLock, in_view: bool) -> Result<bool> {
     let QueryBody::Select { steps, .. } = &mut query.body else {
-        return false;
+        return Ok(false);
     };
     let mut found = false;
     for step in steps {
-        let locks = step_locks(step, of, lock);
+        let locks = step_locks(step, of, lock, in_view)?;
         found |= locks.is_some();
         query.locks.extend(locks.into_iter().flatten());
     }
-    found
+    Ok(found)
 }
 
 /// The locks that the step's query takes for it; none if the clause does not mean this step.
-fn step_locks(step: &mut Step, of: Option<&str>, lock: RowLock) -> Option<Vec<TableLock>> {
+fn step_locks(
+    step: &mut Step,
+    of: Option<&str>,
+    lock: RowLock,
+    in_view: bool,
+) -> Result<Option<Vec<TableLock>>> {
     let offset = step.offset;
     let inner = match &mut step.source {
         Source::Table { table, alias, .. } if of.is_none_or(|of| of == alias) => {
             let key = table.primary_key.iter().map(|c| offset + c).collect();
             let table = table.clone();
-            return Some(vec![TableLock { table, key, lock }]);
+            return Ok(Some(vec![TableLock { table, key, lock }]));
         }
         Source::Query(inner) => inner,
-        _ => return None,
+        _ => return Ok(None),
     };
-    let of = match inner.locked_as.as_deref()? {
-        "" => of,
-        name if of.is_none_or(|of| of == name) => super::purpose::locked_part(inner),
-        _ => return None,
+    let of = match inner.locked_as.as_deref() {
+        Some("") => of,
+        Some(name) if of.is_none_or(|of| of == name) => super::purpose::locked_part(inner),
+        _ => return Ok(None),
     };
-    // The rows of a subquery that groups are not those of its tables.
-    let project = match &inner.body {
-        QueryBody::Select {
-            grouping: None,
-            windows,
-            project,
-            ..
-        } if windows.is_empty() && !inner.distinct && inner.distinct_on.is_empty() => {
-            project[..inner.columns.len()].to_vec()
+    let in_view = in_view || inner.view.is_some();
+    let project = match (&inner.body, obstacle_to_locks(inner)) {
+        (QueryBody::Select { project, .. }, None) => project[..inner.columns.len()].to_vec(),
+        (QueryBody::Select { .. }, Some(obstacle)) => return Err(not_allowed(lock.mode, obstacle)),
+        // PostgreSQL accepts a set operation in a view, and locks none of its rows.
+        (QueryBody::SetOperation { .. }, Some(obstacle)) if !in_view => {
+            return Err(not_allowed(lock.mode, obstacle));
         }
-        _ => return Some(Vec::new()),
+        _ => return Ok(Some(Vec::new())),
     };
     let before = inner.locks.len();
-    if !add_locks(inner, of, lock) && of.is_some() {
-        return None;
+    if !add_locks(inner, of, lock, in_view)? && of.is_some() {
+        return Ok(None);
     }
     // Where the subquery returns a table's key, only the rows that reach the result are locked.
     // Otherwise it locks all rows that it returns.
@@ -123,5 +135,5 @@ fn step_locks(step: &mut Step, of: Option<&str>, lock: RowLock) -> Option<Vec<Ta
             None => inner.locks.push(own),
         }
     }
-    Some(lifted)
+    Ok(Some(lifted))
 }
