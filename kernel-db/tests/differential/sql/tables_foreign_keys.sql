@@ -125,3 +125,15 @@ DO $$ BEGIN DELETE FROM p WHERE id = 3; INSERT INTO p VALUES (3); END $$;
 ALTER TABLE late ALTER CONSTRAINT late_key NOT DEFERRABLE;
 DO $$ BEGIN INSERT INTO late VALUES (5, 5); INSERT INTO p VALUES (5); END $$;
 SELECT * FROM late ORDER BY id;
+
+-- A key that changes to an equal value is passed on.
+CREATE TABLE rate (value numeric PRIMARY KEY);
+CREATE TABLE rate_follows (id int PRIMARY KEY, value numeric REFERENCES rate ON UPDATE CASCADE);
+CREATE TABLE rate_keyed (value numeric PRIMARY KEY REFERENCES rate ON UPDATE CASCADE);
+CREATE TABLE rate_stays (id int PRIMARY KEY, value numeric REFERENCES rate);
+INSERT INTO rate VALUES (1.0);
+INSERT INTO rate_follows VALUES (1, 1.0);
+INSERT INTO rate_keyed VALUES (1.0);
+INSERT INTO rate_stays VALUES (1, 1.0);
+UPDATE rate SET value = 1.00;
+SELECT r.value::text, f.value::text, k.value::text, s.value::text FROM rate r, rate_follows f, rate_keyed k, rate_stays s;

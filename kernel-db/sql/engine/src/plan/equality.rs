@@ -149,7 +149,8 @@ impl Hash for Constant<'_> {
     }
 }
 
-fn is_identical(left: &Value, right: &Value) -> bool {
+/// Unlike `==`, it tells 1.0 from 1.00, and 0 from -0.
+pub(crate) fn is_identical(left: &Value, right: &Value) -> bool {
     let are_identical = |left: &[Value], right: &[Value]| {
         left.len() == right.len() && left.iter().zip(right).all(|(a, b)| is_identical(a, b))
     };

@@ -42,6 +42,7 @@ mod write;
 
 pub use access::{Access, Bound, KeyPart, RangeAccess};
 pub use domain::{DomainCheck, DomainValue};
+pub(crate) use equality::is_identical;
 pub use expr::{AggregateCall, AnyOf, CompareOp, Expr, InList, RoutineCall, SubqueryKind};
 pub use factor::common_conditions;
 pub use kernel_sql_syntax::clauses::Exclusion;

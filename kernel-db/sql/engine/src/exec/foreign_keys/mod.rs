@@ -26,7 +26,7 @@ use super::writer::{self, RowWriter};
 use super::{ExecCtx, Frame, keys, triggers, violations};
 use crate::cast::{self, CastContext};
 use crate::catalog::{ReferentialAction, Table};
-use crate::plan::{Link, RowRules, Side};
+use crate::plan::{Link, RowRules, Side, is_identical};
 use crate::{Value, bind, codec, text};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Property;
@@ -108,9 +108,11 @@ fn note_parent(rules: &RowRules, old: &[Value], new: Option<&[Value]>, ctx: &mut
         .iter()
         .filter(|link| !link.key.ignores_parent)
     {
+        // As in PostgreSQL, the actions also follow a change to an equal value, such as 1.0 to 1.00.
+        let columns = &link.parent.columns;
         let cause = match new {
             None => Cause::ParentDeleted,
-            Some(new) if differs(&link.parent, old, new) => {
+            Some(new) if columns.iter().any(|c| !is_identical(&old[*c], &new[*c])) => {
                 Cause::ParentUpdated(key_of(&link.parent, new))
             }
             Some(_) => continue,
