@@ -112,6 +112,12 @@ fn copy_is_one_statement_for_triggers() {
          CREATE TRIGGER c AFTER INSERT ON c EXECUTE FUNCTION see()",
     );
     both.load("COPY c FROM STDIN", b"1\n2\n3\n");
+    both.load("COPY c FROM STDIN", b"");
+    both.results(
+        "CREATE DOMAIN code AS uuid NOT NULL; CREATE TABLE d (k code PRIMARY KEY, n int NOT NULL)
+         CREATE TRIGGER d AFTER INSERT ON d EXECUTE FUNCTION see()",
+    );
+    both.load("COPY d FROM STDIN", b"");
     both.results("SELECT * FROM seen ORDER BY 1, 2");
 }
 

@@ -85,6 +85,9 @@ impl Reader {
                     self.set_mode(load, "self_references IMMEDIATE").await?;
                 }
                 if load.has_triggers {
+                    if load.rows_inserted == 0 {
+                        self.insert_nothing(load).await?;
+                    }
                     self.set_mode(load, "copy_triggers IMMEDIATE").await?;
                 }
                 let mut outcome = done(&format!("COPY {}", load.rows_inserted), None);
@@ -205,6 +208,20 @@ impl Reader {
         let bound = Bound {
             statement: self.plan_insert(load, rows).await?,
             params: values.to_vec(),
+        };
+        self.run_insert(load, bound).await
+    }
+
+    /// Fires the statement triggers of a load without rows.
+    async fn insert_nothing(&mut self, load: &mut Load) -> Result<()> {
+        let table = quote(&load.decoder.table, ".");
+        let column = quote(std::slice::from_ref(&load.decoder.columns[0].name), ", ");
+        let sql = format!(
+            "INSERT INTO {table} ({column}) OVERRIDING SYSTEM VALUE SELECT NULL WHERE false"
+        );
+        let bound = Bound {
+            statement: Rc::new(self.plan_generated(&sql).await?),
+            params: Vec::new(),
         };
         self.run_insert(load, bound).await
     }

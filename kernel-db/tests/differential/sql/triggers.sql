@@ -166,3 +166,20 @@ UPDATE e SET v = (SELECT count(*) FROM audit WHERE audit.k <= e.k);
 SELECT * FROM audit;
 DELETE FROM e;
 SELECT * FROM e;
+
+-- A statement trigger fires once, however many parts of the statement write its table.
+CREATE TABLE once (id int PRIMARY KEY, n int, parent int REFERENCES once ON DELETE CASCADE);
+CREATE TABLE once_log (name text, op text);
+CREATE FUNCTION once_note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO once_log VALUES (TG_NAME, TG_OP); RETURN NULL; END $$;
+CREATE TRIGGER early BEFORE INSERT OR UPDATE OR DELETE ON once EXECUTE FUNCTION once_note();
+CREATE TRIGGER late AFTER INSERT OR UPDATE OR DELETE ON once EXECUTE FUNCTION once_note();
+WITH head AS (INSERT INTO once VALUES (1, 0, NULL)) INSERT INTO once VALUES (2, 0, 1);
+SELECT name, op, count(*) FROM once_log GROUP BY 1, 2 ORDER BY 1, 2;
+MERGE INTO once USING (VALUES (1), (2)) s (id) ON once.id = s.id
+WHEN MATCHED AND s.id = 1 THEN UPDATE SET n = 1 WHEN MATCHED THEN UPDATE SET n = 2;
+SELECT name, op, count(*) FROM once_log GROUP BY 1, 2 ORDER BY 1, 2;
+DELETE FROM once WHERE id = 1;
+SELECT name, op, count(*) FROM once_log GROUP BY 1, 2 ORDER BY 1, 2;
+CREATE FUNCTION once_add(i int) RETURNS int LANGUAGE sql AS 'INSERT INTO once VALUES (i) RETURNING i + 10';
+INSERT INTO once SELECT once_add(i) FROM generate_series(3, 4) i;
+SELECT name, op, count(*) FROM once_log GROUP BY 1, 2 ORDER BY 1, 2;

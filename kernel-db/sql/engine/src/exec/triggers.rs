@@ -22,6 +22,8 @@ pub(super) struct Queued {
     trigger: Arc<BoundTrigger>,
     arguments: Vec<Value>,
     role: Role,
+    /// The call depth of the statement that has queued it.
+    depth: u32,
     /// Of the arguments of this and all earlier entries.
     bytes: u64,
 }
@@ -32,6 +34,8 @@ enum Role {
     Call,
     OldRow,
     NewRow,
+    /// None. The entry records that a BEFORE trigger of the statement has run.
+    Fired,
 }
 
 /// COPY inserts in several statements, which are one statement for triggers and stable functions.
@@ -382,6 +386,7 @@ fn push(
         trigger,
         arguments,
         role,
+        depth: ctx.depth,
         bytes,
     });
     Ok(())
@@ -400,7 +405,10 @@ pub(super) fn begin_statement(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result
         .iter()
         .filter(|trigger| trigger.is(true, false))
     {
-        if let Some(arguments) = if_due(trigger, None, None, ctx)? {
+        if !has_fired(trigger, ctx)
+            && let Some(arguments) = if_due(trigger, None, None, ctx)?
+        {
+            push(trigger, Role::Fired, Vec::new(), ctx)?;
             run(trigger, arguments, None, ctx)?;
         }
     }
@@ -414,6 +422,20 @@ pub(super) fn begin_statement(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result
     after
         .into_iter()
         .try_for_each(|trigger| queue(trigger, None, None, ctx))
+}
+
+/// True if an earlier part of the running statement has run this BEFORE trigger.
+fn has_fired(trigger: &BoundTrigger, ctx: &ExecCtx<'_>) -> bool {
+    let newest_first = ctx.queued.iter().rev();
+    newest_first
+        .take_while(|entry| entry.depth == ctx.depth)
+        .filter(|entry| entry.role == Role::Fired)
+        .any(|entry| {
+            let (fired, due) = (&entry.trigger.call, &trigger.call);
+            fired.table.meta.oid == due.table.meta.oid
+                && fired.event == due.event
+                && fired.trigger.name == due.trigger.name
+        })
 }
 
 /// Runs the AFTER triggers that were queued from `first` on.
@@ -431,6 +453,7 @@ pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
 fn call_all(mut queued: Vec<Queued>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let key = |entry: &Queued| (entry.trigger.call.table.meta.oid, entry.trigger.call.event);
     let mut transitions = BTreeMap::<_, Arc<Transition>>::new();
+    queued.retain(|entry| entry.role != Role::Fired);
     for entry in queued.extract_if(.., |entry| entry.role != Role::Call) {
         let Transition { old, new } = Arc::make_mut(transitions.entry(key(&entry)).or_default());
         let rows = if entry.role == Role::OldRow { old } else { new };
@@ -440,11 +463,11 @@ fn call_all(mut queued: Vec<Queued>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let mut fired = BTreeSet::new();
     for entry in queued {
         let (trigger, mut tables) = (&entry.trigger.call.trigger, None);
+        // Several parts of the statement may have queued it.
+        if !trigger.is_per_row && !fired.insert((key(&entry), trigger.name.clone())) {
+            continue;
+        }
         if trigger.has_transition_table() {
-            // Several parts of the statement may have queued it, but it must see each row once.
-            if !trigger.is_per_row && !fired.insert((key(&entry), trigger.name.clone())) {
-                continue;
-            }
             tables = Some(Arc::clone(transitions.entry(key(&entry)).or_default()));
         }
         run(&entry.trigger, entry.arguments, tables, ctx)?;
