@@ -50,7 +50,8 @@ async fn a_database_is_the_same_on_every_node_from_creation_to_drop() {
     assert_eq!(value(&early, "SELECT current_database()").await, "dbos");
     for sql in [
         "CREATE TABLE t (k int PRIMARY KEY, v text)",
-        "CREATE DATABASE shop OWNER ann TEMPLATE template0 ENCODING 'UTF8'",
+        "CREATE DATABASE shop OWNER ann TEMPLATE template0 ENCODING 'UTF8' \
+         LOCALE 'en_US.UTF-8' LC_COLLATE 'C'",
         "ALTER DATABASE shop SET search_path = \"$user\", public",
         "ALTER DATABASE shop SET app.region = 'north'",
     ] {
@@ -60,6 +61,10 @@ async fn a_database_is_the_same_on_every_node_from_creation_to_drop() {
         sqlstate(admin.batch_execute("CREATE DATABASE shop").await),
         "42P04"
     );
+    for locale in ["LOCALE 'en_US.UTF-8'", "LC_COLLATE 'de_DE'", "ICU_LOCALE 'en'"] {
+        let create = format!("CREATE DATABASE other TEMPLATE template0 {locale}");
+        assert_eq!(sqlstate(admin.batch_execute(&create).await), "0A000");
+    }
     let in_block = admin.batch_execute("SELECT 1; CREATE DATABASE other").await;
     assert_eq!(sqlstate(in_block), "25001");
 

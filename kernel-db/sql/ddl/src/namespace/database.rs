@@ -31,6 +31,7 @@ pub(super) fn create_database(
             owner = known_role(change, &RoleSpec::Named(name.clone()))?.unwrap_or(owner);
         }
     }
+    require_bytewise_order(options)?;
     require_member(&change.catalog, owner)?;
     claim_database_name(change, name)?;
     let ctype = unicode_locale(options);
@@ -50,20 +51,28 @@ pub(super) fn create_database(
     Ok(())
 }
 
+fn given<'a>(options: &'a [(String, Option<String>)], name: &str) -> Option<&'a str> {
+    options.iter().find(|own| own.0 == name)?.1.as_deref()
+}
+
+/// 0A000 unless the locale for sorting orders text by its bytes.
+fn require_bytewise_order(options: &[(String, Option<String>)]) -> Result<()> {
+    let is_bytewise = |locale: &str| matches!(locale, "C" | "POSIX") || locale.starts_with("C.");
+    let libc = given(options, "lc_collate").or(given(options, "locale"));
+    match given(options, "icu_locale").or(libc.filter(|locale| !is_bytewise(locale))) {
+        None => Ok(()),
+        Some(locale) => Err(
+            Error::unsupported(format!("sorting text by the locale \"{locale}\""))
+                .hint("use LOCALE 'C.UTF-8', which sorts by bytes and knows all letters"),
+        ),
+    }
+}
+
 /// The locale that classifies characters, if it is a UTF-8 one.
 fn unicode_locale(options: &[(String, Option<String>)]) -> Option<String> {
-    let given = |name: &str| options.iter().find(|own| own.0 == name)?.1.as_deref();
-    let is_utf8 = |locale: &&str| {
-        locale
-            .to_ascii_lowercase()
-            .replace('-', "")
-            .contains(".utf8")
-    };
-    let locale = given("lc_ctype")
-        .or(given("locale"))
-        .filter(is_utf8)
-        .or(given("icu_locale").map(|_| "C.UTF-8"))?;
-    Some(locale.into())
+    let locale = given(options, "lc_ctype").or(given(options, "locale"))?;
+    let spelling = locale.to_ascii_lowercase().replace('-', "");
+    spelling.contains(".utf8").then(|| locale.into())
 }
 
 fn require_database_creator(catalog: &Catalog, verb: &str) -> Result<()> {
@@ -73,21 +82,13 @@ fn require_database_creator(catalog: &Catalog, verb: &str) -> Result<()> {
     }
 }
 
-fn check_database_option(change: &mut Change<'_>, option: &str, value: Option<&str>) -> Result<()> {
+fn check_database_option(change: &Change<'_>, option: &str, value: Option<&str>) -> Result<()> {
     let allowed: &[&str] = match option {
         "owner" | "strategy" | "collation_version" => return Ok(()),
-        "locale" | "lc_collate" | "lc_ctype" | "icu_locale" => {
-            let is_bytewise = |v: &str| v == "C" || v == "POSIX" || v.starts_with("C.");
-            if let Some(locale) = value.filter(|v| option != "lc_ctype" && !is_bytewise(v)) {
-                let message =
-                    format!("locale \"{locale}\" is ignored for sorting: text sorts as in C");
-                change.warn(sqlstate::WARNING, message);
-            }
-            return Ok(());
-        }
+        "locale" | "lc_collate" | "lc_ctype" | "icu_locale" => return Ok(()),
         "template" => &["template0", "template1"],
         "encoding" => &["utf8", "utf-8", "unicode", "6"],
-        "locale_provider" => &["libc", "icu"],
+        "locale_provider" => &["libc"],
         "tablespace" => &["pg_default"],
         "connection_limit" => &["-1"],
         "allow_connections" => &["true", "on"],
