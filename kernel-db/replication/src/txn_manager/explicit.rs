@@ -20,7 +20,7 @@ use futures::future::LocalBoxFuture;
 use super::drive::{Failure, Work};
 use super::fetch::lock_request;
 use super::holds::Holds;
-use super::known::{Need, Snapshot, View};
+use super::known::{Got, Need, Snapshot, View};
 use super::{Body, Bounds, Job, Owned, Recorded, TxnManager};
 use crate::txn::busy::LargeCommits;
 use crate::txn::messages::{Guard, Lock, LockMode, Requester, Span, WaitPolicy, Write};
@@ -248,6 +248,22 @@ impl Explicit {
 
     pub fn owned_mut(&mut self) -> &mut Owned {
         &mut self.work.owned
+    }
+
+    pub fn has_written(&self) -> bool {
+        !self.work.buffer.is_empty()
+    }
+
+    /// True if a table that it has locked exclusively may have changed since its snapshot.
+    pub async fn has_changed_since_snapshot(&self, table: u32, bounds: &Bounds) -> Result<bool> {
+        let Some(snapshot) = &self.snapshot else {
+            return Ok(false);
+        };
+        let view = View::Snapshot(snapshot.clone());
+        let manager = &self.manager;
+        let locked = manager.lock_whole_table(&self.holds, (table, LockMode::Update), &view, bounds);
+        let got = manager.within(bounds, Box::pin(locked)).await?;
+        Ok(matches!(got, Got::Owned { changed: true }))
     }
 
     /// The next statement takes a new snapshot. No result of the old one may have been shown.

@@ -50,6 +50,8 @@ pub(in crate::gateway) struct OpenTxn {
     pub access: SchemaAccess,
     /// A schema version that is not newer than the transaction's snapshot, once it has one.
     snapshot_version: Option<u64>,
+    /// The tables that it has locked exclusively after taking its snapshot, and has not used since.
+    locked_after_snapshot: Vec<u32>,
     /// The write buffer's mark and the state of each savepoint, oldest first.
     savepoints: Vec<(usize, TxnState)>,
     lock_marks: LockMarks,
@@ -113,6 +115,7 @@ impl OpenTxn {
                 ..SchemaAccess::default()
             },
             snapshot_version: None,
+            locked_after_snapshot: Vec::new(),
             savepoints: Vec::new(),
             lock_marks: LockMarks::default(),
             looked_up: Vec::new(),
@@ -170,13 +173,37 @@ impl OpenTxn {
         let mut tables = oids.filter_map(|oid| plan.catalog.table_by_oid(oid));
         match tables.find(|t| !self.txn.owned().has_table(t.id) && t.is_rebuilt_after(version)) {
             None => Ok(()),
-            Some(table) => {
-                let name = &table.name;
-                let message = format!("could not serialize access: table \"{name}\" was changed");
-                Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message)
-                    .hint("run the transaction again"))
+            Some(table) => Err(changed_since_snapshot(&table.name)),
+        }
+    }
+
+    /// An exclusively locked table is read at its newest. 40001 if the last run has used one that
+    /// differs from the snapshot.
+    async fn check_locked_tables(&mut self, plan: &CachedPlan, request: &Request) -> Result<()> {
+        // Its commit validates the earlier reads, so they are the newest too.
+        if request.isolation == Isolation::Serializable
+            && (self.txn.has_written() || self.state.schema.is_some())
+        {
+            return Ok(());
+        }
+        let keys = plan.prepared.dependencies.keys();
+        let mut oids: Vec<u32> = keys.filter_map(Key::oid).collect();
+        if plan.is_dynamic() {
+            oids.extend(&self.looked_up);
+        }
+        let tables = oids.iter().filter_map(|oid| plan.catalog.table_by_oid(*oid));
+        for table in tables {
+            // One lock covers all tables of a branch.
+            let id = branch_of(&self.env).map_or(table.id, |branch| branch.users_lane().0);
+            if self.locked_after_snapshot.contains(&id) && self.txn.owned().has_table(id) {
+                let changed = self.txn.has_changed_since_snapshot(id, &request.bounds);
+                if changed.await? {
+                    return Err(changed_since_snapshot(&table.name));
+                }
+                self.locked_after_snapshot.retain(|locked| *locked != id);
             }
         }
+        Ok(())
     }
 
     /// Continues with the gateway's number of partitions. 40001 if that has changed, and the
@@ -272,6 +299,7 @@ impl Gateway {
                 if is_first {
                     open.txn.forget_snapshot();
                     open.snapshot_version = None;
+                    open.locked_after_snapshot.clear();
                 }
             };
             open.release(savepoint);
@@ -360,8 +388,11 @@ impl Gateway {
             return Ok(None);
         }
         let (outcome, progress) = *result?;
-        request.calls.borrow_mut().finish(progress.answers);
         open.state = progress.state;
+        if isolation != Isolation::ReadCommitted && !open.locked_after_snapshot.is_empty() {
+            Box::pin(open.check_locked_tables(&plan, request)).await?;
+        }
+        request.calls.borrow_mut().finish(progress.answers);
         Ok(Some(outcome))
     }
 
@@ -441,6 +472,9 @@ impl Gateway {
             let table = catalog.table_by_id(id);
             let first_new = table.map_or(u16::MAX, |table| table.next_index_id);
             open.txn.owned_mut().locked.entry(id).or_insert(first_new);
+            if open.snapshot_version.is_some() {
+                open.locked_after_snapshot.push(id);
+            }
         }
         open.looked_up = read.keys().filter_map(Key::oid).collect();
         // A listing is outdated by any change. It counts only once, when it must reflect new locks.
@@ -548,6 +582,11 @@ impl Gateway {
         }
         Ok(ended)
     }
+}
+
+fn changed_since_snapshot(table: &str) -> Error {
+    let message = format!("could not serialize access: table \"{table}\" was changed");
+    Error::retry(sqlstate::SERIALIZATION_FAILURE, message).hint("run the transaction again")
 }
 
 /// True if `oid` was a table whose rows or indexes have been dropped since.
