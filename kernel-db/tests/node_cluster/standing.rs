@@ -272,6 +272,30 @@ async fn a_function_with_a_lock_timeout_can_stand() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_await_that_times_out_has_consumed_nothing() {
+    let cluster = Cluster::steady(3, 1, 3, Durability::Fsync);
+    let writer = with_table(&cluster).await;
+    let leader = cluster.leader(&writer, 0).await;
+    insert(&writer, 1, 40).await;
+    let mut left = 40;
+    for node in [leader, leader % 3 + 1] {
+        let client = cluster.connect(node).await;
+        for _ in 0..20 {
+            query(&client, &format!("WATCH take AS {TAKE}")).await;
+            // The timeout tends to fall between the run and its commit.
+            query(&client, "SET statement_timeout = 1").await;
+            match client.simple_query("AWAIT take").await {
+                Ok(_) => left -= 1,
+                Err(error) => assert_eq!(error.code().unwrap().code(), "57014"),
+            }
+            query(&client, "RESET statement_timeout").await;
+            query(&client, "UNWATCH take").await;
+            assert_eq!(query(&client, LEFT).await, left.to_string());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_long_run_with_other_parameters_does_not_keep_a_statement_from_standing() {
     let cluster = Cluster::prepare_steady(1, 2, 1, Durability::Memory);
     let cluster = cluster

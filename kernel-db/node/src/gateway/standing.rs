@@ -71,6 +71,8 @@ struct Call {
     local: RefCell<Option<(u32, u64, Arc<AtomicBool>)>>,
     /// The node and the id of its forwarded request, until the response.
     forwarded: Cell<Option<(u64, u64)>>,
+    /// A leader has its registration or its forwarded request, and has not ended that.
+    is_at_leader: Cell<bool>,
     /// It has cancelled its registration, to take back a credit.
     is_withdrawn: Cell<bool>,
     /// The client wants the results that are under way, and no others.
@@ -109,6 +111,7 @@ pub fn stand(
         granted: Notify::new(),
         local: RefCell::default(),
         forwarded: Cell::default(),
+        is_at_leader: Cell::default(),
         is_withdrawn: Cell::default(),
         is_ending: Cell::default(),
     });
@@ -163,13 +166,15 @@ impl Registration for Handle {
     }
 
     /// The registration ends behind the results that it has made, and the task renews it.
-    fn withdraw(&self, credit_end: u64) {
+    fn withdraw(&self, credit_end: u64) -> bool {
         let call = &self.call;
-        if call.writes {
-            call.credit_end.store(credit_end, Ordering::Release);
-            call.is_withdrawn.set(true);
-            call.leave_leader();
+        if !call.writes {
+            return false;
         }
+        call.credit_end.store(credit_end, Ordering::Release);
+        call.is_withdrawn.set(true);
+        call.leave_leader();
+        call.is_at_leader.get()
     }
 
     fn end(&self) {
@@ -381,7 +386,18 @@ impl Call {
                     place: None,
                 }
             });
-        ended.await.unwrap_or_else(|_| gone())
+        self.is_at_leader.set(true);
+        let error = ended.await.unwrap_or_else(|_| gone());
+        self.settle(Some(&error));
+        error
+    }
+
+    /// The leader has responded, so an AWAIT that has withdrawn its credit can end.
+    fn settle(&self, error: Option<&Error>) {
+        self.is_at_leader.set(false);
+        if let Some(results) = self.results.upgrade() {
+            results.settle(error.filter(|error| error.class() == Class::Unknown));
+        }
     }
 
     /// The leader runs the call no more, and drops it at its next tick.
@@ -427,9 +443,13 @@ impl Call {
         let body = call::Body::Execute(execute);
         let (id, receiver) = gateway.peers.call_leader(Some(group), node, body, on_loss);
         self.forwarded.set(Some((node, id)));
+        self.is_at_leader.set(true);
         let response = receiver.await.unwrap_or_else(|_| Err(gone()));
         self.forwarded.take();
-        reply_of(group, node, response)
+        let reply = reply_of(group, node, response);
+        // The caller delivers a result before the connection's task runs.
+        self.settle(reply.as_ref().err());
+        reply
     }
 
     fn deliver(&self, reply: Bytes) {

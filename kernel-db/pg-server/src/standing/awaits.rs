@@ -40,9 +40,20 @@ pub(crate) fn poll(
     out: &mut BytesMut,
 ) -> Poll<Result<Vec<Outcome>>> {
     let signals = &conn.signals;
+    let is_canceled = signals.is_canceled.take();
     let polled = match &mut part.awaited {
-        _ if signals.is_canceled.take() => Poll::Ready(Err(Error::cancelled())),
-        Some(Awaited::One { call, timeout }) => poll_one(queue, call, timeout, cx),
+        Some(Awaited::One { call, timeout }) => {
+            if is_canceled {
+                call.withdraw(Error::cancelled());
+            }
+            let polled = poll_one(queue, call, timeout, cx);
+            if polled.is_ready() {
+                call.pending_error.take();
+                call.is_settled.set(true);
+            }
+            polled
+        }
+        _ if is_canceled => Poll::Ready(Err(Error::cancelled())),
         Some(Awaited::All { holds }) => {
             let holds = *holds;
             match stream(queue, part, signals, out) {
@@ -60,9 +71,6 @@ pub(crate) fn poll(
         }
         None => Poll::Ready(Err(Error::internal("a request awaits nothing"))),
     };
-    if let (Poll::Ready(Err(_)), Some(Awaited::One { call, .. })) = (&polled, &part.awaited) {
-        call.withdraw();
-    }
     signals.is_waiting.set(polled.is_pending());
     polled
 }
@@ -85,6 +93,7 @@ fn poll_one(
         return Poll::Ready(Err(error));
     }
     if queue.ended.get() {
+        call.withdraw(Error::cancelled());
         return Poll::Ready(Err(Error::cancelled()));
     }
     if timeout
@@ -92,9 +101,14 @@ fn poll_one(
         .is_some_and(|t| t.as_mut().poll(cx).is_ready())
     {
         let message = "canceling statement due to statement timeout";
-        return Poll::Ready(Err(Error::new(sqlstate::QUERY_CANCELED, message)));
+        call.withdraw(Error::new(sqlstate::QUERY_CANCELED, message));
     }
-    call.grant(awaited, call.credits.max(1));
+    let pending_error = call.pending_error.borrow().clone();
+    match pending_error {
+        Some(error) if call.is_settled.get() => return Poll::Ready(Err(error)),
+        Some(_) => {}
+        None => call.grant(awaited, call.credits.max(1)),
+    }
     Poll::Pending
 }
 

@@ -51,7 +51,8 @@ pub trait Registration {
     /// Allows all results with ids below `credit_end`.
     fn grant(&self, credit_end: u64);
     /// Takes back the credits from `credit_end` on. A run that has begun still gives its result.
-    fn withdraw(&self, credit_end: u64);
+    /// Returns true if one may have begun. The backend then calls [`StandingCall::settle`].
+    fn withdraw(&self, credit_end: u64) -> bool;
     /// The client has the results with ids below `awaited`, and will not ask for them again.
     fn confirm(&self, awaited: u64);
     /// Ends the call with *no data*, behind the results that are under way.
@@ -70,6 +71,10 @@ pub struct StandingCall {
     results: RefCell<VecDeque<Bytes>>,
     /// Why no further result follows them.
     error: RefCell<Option<Error>>,
+    /// The error of an AWAIT that has ended, while a run may still give it a result.
+    pending_error: RefCell<Option<Error>>,
+    /// No such run is under way.
+    is_settled: Cell<bool>,
     pub(crate) is_pushed: bool,
     /// It is in a list of [`Signals`].
     is_ready: Cell<bool>,
@@ -161,6 +166,16 @@ impl StandingCall {
         self.announce(0);
     }
 
+    /// No run is under way any more. `unknown`: the last one may have committed.
+    pub fn settle(&self, unknown: Option<&Error>) {
+        if !self.is_settled.replace(true) {
+            if let (Some(pending), Some(unknown)) = (&mut *self.pending_error.borrow_mut(), unknown) {
+                pending.clone_from(unknown);
+            }
+            self.signals.writer.wake();
+        }
+    }
+
     fn announce(self: &Rc<Self>, bytes: usize) {
         let signals = &self.signals;
         if !self.is_ready.replace(true) {
@@ -192,12 +207,17 @@ impl StandingCall {
 
     /// Takes back the credit of an AWAIT that ends without a result. Otherwise the call would
     /// consume rows for a client that may have returned its connection to a pool.
-    fn withdraw(&self) {
+    /// The AWAIT reports `error` once it is certain that the call has consumed nothing.
+    fn withdraw(&self, error: Error) {
+        if self.pending_error.borrow().is_some() {
+            return;
+        }
+        self.pending_error.replace(Some(error));
         if self.credits == 0
             && let Some(registration) = self.registration.get()
         {
             self.credit_end.set(self.next.get());
-            registration.withdraw(self.next.get());
+            self.is_settled.set(!registration.withdraw(self.next.get()));
         }
     }
 

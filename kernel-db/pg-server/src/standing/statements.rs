@@ -159,6 +159,8 @@ async fn watch(reader: &mut Reader, options: &Watch, mut bound: Bound) -> Result
         next: Cell::new(first),
         results: RefCell::default(),
         error: RefCell::default(),
+        pending_error: RefCell::default(),
+        is_settled: Cell::new(true),
         is_pushed: options.is_pushed,
         is_ready: Cell::new(false),
         signals: Rc::clone(&reader.info.signals),
