@@ -61,7 +61,11 @@ async fn a_database_is_the_same_on_every_node_from_creation_to_drop() {
         sqlstate(admin.batch_execute("CREATE DATABASE shop").await),
         "42P04"
     );
-    for locale in ["LOCALE 'en_US.UTF-8'", "LC_COLLATE 'de_DE'", "ICU_LOCALE 'en'"] {
+    for locale in [
+        "LOCALE 'en_US.UTF-8'",
+        "LC_COLLATE 'de_DE'",
+        "ICU_LOCALE 'en'",
+    ] {
         let create = format!("CREATE DATABASE other TEMPLATE template0 {locale}");
         assert_eq!(sqlstate(admin.batch_execute(&create).await), "0A000");
     }

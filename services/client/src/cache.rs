@@ -6,8 +6,8 @@
 //! that moment, and a read after another client's acknowledged write never gives the old row.
 //!
 //! What holds:
-//! * An entry is given only before the end of its lease, by the monotonic clock: a process that was stopped finds nothing.
-//!   (That clock stands still while a machine is suspended; clients that are to survive that must not cache.)
+//! * An entry is given only before the end of its lease, by `CLOCK_BOOTTIME`: a process that was stopped finds nothing,
+//!   and neither does one whose machine was suspended.
 //! * A lease is given back only when its entry is gone, and no entry comes to be under a lease that was given back: what was
 //!   asked for before an unknown lease was recalled is not kept.
 //! * The client listens for recalls while a partition may still hold one of its leases. That includes
@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use lru::LruCache;
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::answer::Rows;
 use crate::connection::lock;
@@ -33,6 +34,12 @@ const ENTRY_BYTES: usize = 256;
 /// was repartitioned grants no lease if it is wrong (`kernel-db/base/src/lease_holder.rs`).
 const HOLDER_MASK: i64 = 0xf_ffff;
 const HOLDER_TAG: i64 = 0x5_a800;
+
+/// Unlike `Instant`, this clock counts the time for which the machine was suspended.
+fn since_boot() -> Duration {
+    let now = clock_gettime(ClockId::Boottime);
+    Duration::new(now.tv_sec as u64, now.tv_nsec as u32)
+}
 
 /// A partition among a number of partitions. A lease's number is unique only there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -84,7 +91,8 @@ struct Listening {
 
 struct Entry {
     rows: Arc<Rows>,
-    until: Instant,
+    /// The end of its lease, by [`since_boot`].
+    until: Duration,
     lease: (Grantor, i64),
     bytes: usize,
     /// Entries that had ever been made when this one came to the front of the list.
@@ -121,14 +129,14 @@ pub struct Cache {
 /// A read that was not answered from memory, and is about to be sent.
 pub struct Miss {
     key: Arc<[u8]>,
-    sent: Instant,
+    sent: Duration,
     surprises: u64,
 }
 
 /// What a client has in memory at one moment: all rows that are given are as a server would give them at that moment.
 pub struct Kept<'a> {
     entries: &'a mut Entries,
-    now: Instant,
+    now: Duration,
     hits: u64,
 }
 
@@ -178,7 +186,7 @@ impl Cache {
     /// The rows, if they are certain not to have changed.
     pub fn look_up(&self, sql: &str, params: &[PartitionKey<'_>]) -> Result<Arc<Rows>, Miss> {
         let mut entries = lock(&self.entries);
-        let now = Instant::now();
+        let now = since_boot();
         if let Some(rows) = entries.find(sql, params, now) {
             entries.hits += 1;
             return Ok(rows);
@@ -195,7 +203,7 @@ impl Cache {
     pub fn kept<T>(&self, look: impl FnOnce(&mut Kept<'_>) -> Option<T>) -> Option<T> {
         let mut entries = lock(&self.entries);
         // Behind the lock: an entry that is there now, before the end of its lease, is as it is at the leader now.
-        let now = Instant::now();
+        let now = since_boot();
         let mut kept = Kept {
             entries: &mut entries,
             now,
@@ -222,7 +230,7 @@ impl Cache {
         // The leader adds an eighth to a lease, for clocks that differ in speed.
         let first = entries.listen(lease.0, question, now + self.lease + self.lease / 8);
         // The lease may be the one that was given back without an entry.
-        if entries.surprises != miss.surprises || bytes > self.bytes_max || now >= until {
+        if entries.surprises != miss.surprises || bytes > self.bytes_max || since_boot() >= until {
             return first;
         }
         entries.made += 1;
@@ -300,7 +308,7 @@ impl Cache {
             let listening = entries
                 .listening
                 .get(&old.lease.0)
-                .filter(|_| Instant::now() < old.until);
+                .filter(|_| since_boot() < old.until);
             leases.extend(listening.map(|own| (old.lease.0, old.lease.1, own.question.clone())));
         }
         leases
@@ -337,7 +345,7 @@ impl Entries {
     }
 
     /// Puts the key into `self.key`, and looks for it.
-    fn find(&mut self, sql: &str, params: &[PartitionKey<'_>], now: Instant) -> Option<Arc<Rows>> {
+    fn find(&mut self, sql: &str, params: &[PartitionKey<'_>], now: Duration) -> Option<Arc<Rows>> {
         put_key(&mut self.key, sql, params);
         let entry = self.entries.peek(self.key.as_slice())?;
         if now >= entry.until {

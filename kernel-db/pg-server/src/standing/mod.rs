@@ -169,7 +169,8 @@ impl StandingCall {
     /// No run is under way any more. `unknown`: the last one may have committed.
     pub fn settle(&self, unknown: Option<&Error>) {
         if !self.is_settled.replace(true) {
-            if let (Some(pending), Some(unknown)) = (&mut *self.pending_error.borrow_mut(), unknown) {
+            if let (Some(pending), Some(unknown)) = (&mut *self.pending_error.borrow_mut(), unknown)
+            {
                 pending.clone_from(unknown);
             }
             self.signals.writer.wake();

@@ -261,7 +261,8 @@ impl Explicit {
         };
         let view = View::Snapshot(snapshot.clone());
         let manager = &self.manager;
-        let locked = manager.lock_whole_table(&self.holds, (table, LockMode::Update), &view, bounds);
+        let locked =
+            manager.lock_whole_table(&self.holds, (table, LockMode::Update), &view, bounds);
         let got = manager.within(bounds, Box::pin(locked)).await?;
         Ok(matches!(got, Got::Owned { changed: true }))
     }

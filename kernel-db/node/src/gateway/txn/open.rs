@@ -191,7 +191,9 @@ impl OpenTxn {
         if plan.is_dynamic() {
             oids.extend(&self.looked_up);
         }
-        let tables = oids.iter().filter_map(|oid| plan.catalog.table_by_oid(*oid));
+        let tables = oids
+            .iter()
+            .filter_map(|oid| plan.catalog.table_by_oid(*oid));
         for table in tables {
             // One lock covers all tables of a branch.
             let id = branch_of(&self.env).map_or(table.id, |branch| branch.users_lane().0);
