@@ -22,6 +22,8 @@ pub enum Format {
     DroppedRoles,
     /// `Stage::amendments`: the rows that a rollback keeps.
     RollbackAmendments,
+    /// `Table::irreversible`.
+    IrreversibleTables,
     /// `Meta::since` in the catalogue.
     RightStarts,
     /// The journal's notes of writes without capture, and of schema changes.
@@ -35,6 +37,7 @@ impl Format {
             Self::SessionLocks => 16,
             Self::DroppedRoles => 16,
             Self::RollbackAmendments => 16,
+            Self::IrreversibleTables => 16,
             Self::RightStarts => 16,
             Self::Notes => 16,
         }

@@ -96,6 +96,7 @@ fn only_a_superuser_changes_the_options() {
     for change in [
         "SET (dbos.opt_outs = 'known')",
         "SET (dbos.cluster_local = true)",
+        "SET (dbos.irreversible = true)",
         "RESET (dbos.opt_outs)",
     ] {
         let sql = format!("ALTER TABLE consent.refusal {change}");

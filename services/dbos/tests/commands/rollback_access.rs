@@ -227,6 +227,7 @@ fn marks_and_opt_outs_stay(cluster: &Cluster) {
         .run("governance mark person --subject id --personal mail");
     cluster.0.run("governance purpose ads");
     cluster.run("INSERT INTO governance.opt_out VALUES ('1', 'ads')");
+    cluster.run("INSERT INTO governance.forgotten VALUES ('8')");
     cluster.roll_back(&to, "");
     assert_eq!(mails("ads"), "xbc");
 
@@ -235,7 +236,8 @@ fn marks_and_opt_outs_stay(cluster: &Cluster) {
     cluster.0.run("governance purpose calls");
     cluster.run(
         "DELETE FROM governance.opt_out;
-         INSERT INTO governance.opt_out VALUES ('2', 'ads'), ('3', 'calls')",
+         INSERT INTO governance.opt_out VALUES ('2', 'ads'), ('3', 'calls');
+         INSERT INTO governance.forgotten VALUES ('9')",
     );
     let kept = cluster.roll_back(&to, " --restore-access");
     assert_eq!(
@@ -246,4 +248,6 @@ fn marks_and_opt_outs_stay(cluster: &Cluster) {
         ]
     );
     assert_eq!([mails("ads"), mails("calls")], ["xxc", "abx"]);
+    let forgotten = "SELECT string_agg(subject, ',' ORDER BY subject) FROM governance.forgotten";
+    assert_eq!(cluster.run(forgotten), "8,9");
 }

@@ -13,10 +13,17 @@ fn up() -> Site {
 #[test]
 fn new_jobs_get_new_ids_and_run() {
     let site = up();
+    site.sql("default", "CREATE DATABASE other");
+    let other = site.url("default", 1, "dbos", "other");
+    site.run(&format!("install --target {other}"));
+    let submit_in_other = || site.run(&format!("job submit --target {other} -- true"));
+    assert_eq!(submit_in_other().trim(), "1");
     site.run("snapshot create s");
     site.run("run -- true");
     site.run("run -- true");
+    assert_eq!(submit_in_other().trim(), "2");
     site.run("cluster rollback --to s --yes");
+    assert_eq!(submit_in_other().trim(), "3");
     for expected in ["3", "4", "5"] {
         assert_eq!(site.run("job submit -- true").trim(), expected);
         site.run(&format!("job wait {expected} --timeout 60s"));

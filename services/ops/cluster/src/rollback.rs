@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use dbos_operation::{Failure, Progress, Result, UNKNOWN, code_of};
 use kernel_api::admin::{Administration, RollBack, RollbackProgress, RollbackStage};
-use provenance::governance::KeptErasures;
 
 use crate::home::ClusterSpec;
 use crate::members::{any_running, with};
@@ -15,22 +14,15 @@ use crate::process;
 
 const LOOK: Duration = Duration::from_millis(100);
 
-pub struct RolledBack {
-    /// The final state, with the tables and objects that have changed.
-    pub progress: RollbackProgress,
-    /// Whether `governance.forgotten` has all its earlier rows.
-    pub erasures: Result<()>,
-}
-
 /// Rolls back `tables`, or all if there are none. `to` is a result of `dbos_text::times::past_utc`.
+/// Returns the final state, with the tables and objects that have changed.
 pub async fn roll_back(
     spec: &ClusterSpec,
     to: &str,
     tables: &[String],
     restores_access: bool,
-) -> Result<RolledBack> {
+) -> Result<RollbackProgress> {
     let node = any_running(spec)?;
-    let erasures = KeptErasures::read(&spec.urls()).await?;
     let request = &RollBack {
         time: to.to_owned(),
         tables: with_block_claims(spec, to, tables).await?,
@@ -57,12 +49,7 @@ pub async fn roll_back(
             ..Failure::with_code(code, format!("{} ({})", failure.message, failure.sqlstate))
         });
     }
-    let erasures = erasures.restore(&spec.urls()).await.map_err(|failure| {
-        let message =
-            format!("the rollback is done, but governance.forgotten may lack erasures: {failure}");
-        Failure::new(message).hint("run `dbos forget` again for the subjects that it lacks")
-    });
-    Ok(RolledBack { progress, erasures })
+    Ok(progress)
 }
 
 /// Adds the claims of direct writes, if the blocks of parallel files return to a moment that had one.

@@ -2,12 +2,10 @@
 //!
 //! Each file says what its parameters are.
 
-mod kept_erasures;
 mod session;
 
 use dbos_client::Service;
 
-pub use kept_erasures::KeptErasures;
 pub use session::{Session, Spelling, subject};
 
 /// Purposes, opt-outs and erasures. The commands install it when they first need it.

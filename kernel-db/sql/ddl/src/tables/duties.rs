@@ -1,18 +1,21 @@
-//! The storage parameters `dbos.opt_outs` and `dbos.cluster_local`, which only a superuser changes.
+//! The storage parameters `dbos.opt_outs`, `dbos.cluster_local` and `dbos.irreversible`, which only a
+//! superuser changes.
 //!
 //! Like the parameters of capture, they are not among a table's `reloptions`.
 
 use super::storage::{option_name, option_value};
 use crate::Change;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_sql_engine::catalog::{DEFAULT_DATABASE, Table};
 
 const OPT_OUTS: &str = "dbos.opt_outs";
 const CLUSTER_LOCAL: &str = "dbos.cluster_local";
+const IRREVERSIBLE: &str = "dbos.irreversible";
 
 /// `option` is `name` or `name=value`.
 pub(super) fn is_duty_option(option: &str) -> bool {
-    [OPT_OUTS, CLUSTER_LOCAL].contains(&option_name(option))
+    [OPT_OUTS, CLUSTER_LOCAL, IRREVERSIBLE].contains(&option_name(option))
 }
 
 pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[String]) -> Result<()> {
@@ -43,6 +46,20 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
             return Err(Error::invalid_parameter(message));
         }
     }
+    match option_value(options, IRREVERSIBLE) {
+        None => {}
+        Some("false") => table.irreversible = false,
+        Some("true") if change.may_write(Format::IrreversibleTables) => table.irreversible = true,
+        Some("true") => {
+            let message = format!("cannot set {IRREVERSIBLE} during an upgrade");
+            let error = Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+            return Err(error.hint("finish the upgrade"));
+        }
+        Some(_) => {
+            let message = format!("{IRREVERSIBLE} must be true or false");
+            return Err(Error::invalid_parameter(message));
+        }
+    }
     Ok(())
 }
 
@@ -68,6 +85,10 @@ pub(super) fn reset_duties(
             CLUSTER_LOCAL => {
                 table.cluster_local = false;
                 change.catalog.is_cluster_local(table)
+            }
+            IRREVERSIBLE => {
+                table.irreversible = false;
+                table.is_irreversible()
             }
             _ => continue,
         };

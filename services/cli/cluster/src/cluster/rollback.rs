@@ -4,7 +4,7 @@ use cli_console::confirm;
 use cli_console::output::{ColumnType, Rows};
 use dbos_cluster::ClusterSpec;
 use dbos_cluster::members::any_running;
-use dbos_cluster::rollback::{RolledBack, roll_back};
+use dbos_cluster::rollback::roll_back;
 use dbos_operation::{Failure, Result};
 use dbos_text::{escape, times};
 use kernel_api::admin::{RestoredTable, RollbackProgress};
@@ -26,9 +26,8 @@ pub async fn run(
         let action = format!("block all clients, and roll back {what} to {to}");
         confirm(&spec.target(), &action)?;
     }
-    let RolledBack { progress, erasures } = roll_back(spec, to, tables, restore_access).await?;
-    print(spec, &progress, tables, json)?;
-    erasures
+    let progress = roll_back(spec, to, tables, restore_access).await?;
+    print(spec, &progress, tables, json)
 }
 
 fn described(tables: &[String]) -> String {

@@ -188,18 +188,7 @@ fn a_snapshot_loses_the_values_of_renamed_and_dropped_columns() {
          INSERT INTO a VALUES (7, 'FORGOTTEN', 'FORGOTTEN too', 'Oslo'), (8, 'm', 'c', 'Rome');
          CREATE TABLE gone (id int PRIMARY KEY)",
     );
-    // The rollback writes the record of the erasure also into a database that is read-only again.
-    let read_only = "ALTER DATABASE dbos SET default_transaction_read_only";
-    site.sql(DEFAULT, &format!("{read_only} = on"));
-    let writable = site.url(
-        DEFAULT,
-        1,
-        "dbos",
-        "dbos?options=-cdefault_transaction_read_only%3Doff",
-    );
-    site.run(&format!("snapshot create old --target {writable}"));
-    let statements = format!("BEGIN READ WRITE; {read_only} = off; COMMIT");
-    site.sql(DEFAULT, &statements);
+    site.run("snapshot create old");
     site.sql(
         DEFAULT,
         "ALTER TABLE a RENAME mail TO address; ALTER TABLE a DROP copied;

@@ -4,10 +4,12 @@
 //! back, and the partitions return the keys under that id to their state of then. The storage that
 //! is left behind becomes garbage, so the rollback can be undone like any other schema change.
 //!
-//! Roles and temporary objects do not go back. Neither does protection that was added since: the
-//! modules `privileges`, `policies` and `personal` keep it in the catalogue, and `rows` in the tables.
+//! Roles, temporary objects and `irreversible` tables do not go back. Neither does protection that
+//! was added since: the modules `privileges`, `policies` and `personal` keep it in the catalogue,
+//! and `rows` in the tables.
 
 mod chosen;
+mod irreversible;
 mod last_seen;
 mod personal;
 mod policies;
@@ -92,6 +94,9 @@ impl WayBack {
             false => chosen::objects(now, then, tables)?,
         };
         let mut kept = personal::keep_new_opt_outs(now, then, &mut oids)?;
+        if tables.is_empty() {
+            irreversible::keep(now, then, &mut oids);
+        }
         let mut target = Catalog::clone(now);
         target.take_changed();
         for &oid in &oids {

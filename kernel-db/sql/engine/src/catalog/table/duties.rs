@@ -2,6 +2,7 @@
 //!
 //! * `dbos.opt_outs`: the table lists the opt-outs, in the text columns `subject` and `purpose`.
 //! * `dbos.cluster_local`: its rows are valid only in their own cluster.
+//! * `dbos.irreversible`: its rows record what a rollback cannot undo.
 
 use std::sync::Arc;
 
@@ -14,6 +15,11 @@ impl Table {
     /// unknown purpose.
     pub fn purpose_check(&self) -> Option<&str> {
         self.opt_outs.as_deref().or_else(|| upgrade::opt_outs(self))
+    }
+
+    /// True if a rollback of the whole cluster should leave the table as it is.
+    pub fn is_irreversible(&self) -> bool {
+        self.irreversible || upgrade::is_irreversible(self)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Release ee1f47e2 knew the objects of two services by name, and stored one name incompletely.
 //!
 //! Its clusters, backups and dumps have these objects without their options. The names therefore imply
-//! the options. Nothing else in the kernel knows them.
+//! the options.
 
 use crate::catalog::{DEFAULT_DATABASE, Schema, Table};
 
