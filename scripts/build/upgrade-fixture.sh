@@ -96,7 +96,8 @@ tables="SELECT schemaname || '.' || tablename FROM pg_tables
 for table in $(dbos sql --csv -c "$tables" | tail -n +2); do
   dbos sql --json -c "SELECT * FROM $table" >"expected/$table.json"
 done
-dbos backup create backup --pace 100
+# The command stores the backup, but may fail because that lacks the branch.
+dbos backup create backup --pace 100 || dbos backup verify backup
 dbos cluster kill 1
 
 # Logs name the machine, and no node reads them. Preallocated log files become sparse.

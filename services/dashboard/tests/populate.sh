@@ -58,4 +58,4 @@ dbos queue send --branch trial orders "$text"
 dbos sql -c "CREATE ROLE capped CONNECTION LIMIT 5; SELECT sched.set_quota(0, 'capped', 'cpus', 2)"
 # The application's migrations would restart the backup.
 wait $application
-dbos backup create backups --pace 100 --max-age 1d
+dbos backup create backups --pace 100 --max-age 1d --without-branches

@@ -22,7 +22,8 @@ use crate::trial_restore;
 pub enum BackupCommand {
     /// Copy all databases and roles of a running cluster, as of one moment, into a directory or a bucket
     ///
-    /// It needs a superuser. If it is interrupted, run it again.
+    /// It needs a superuser. If it is interrupted, run it again. A backup holds no branches: if some
+    /// are unmerged, the command stores the backup, and then fails and names them.
     Create(CreateArgs),
     /// Check every checksum of the backups in a store, and list them
     ///
@@ -147,6 +148,9 @@ pub struct CreateArgs {
     /// From now on, report a problem if a backup to this store fails, or its newest is older than this
     #[arg(long, value_name = "DURATION", value_parser = dbos_text::times::span)]
     pub max_age: Option<Duration>,
+    /// Accept that a restore lacks the unmerged branches and the pending reviews
+    #[arg(long)]
+    pub without_branches: bool,
     /// Print one line of JSON
     #[arg(long)]
     pub json: bool,
@@ -233,14 +237,16 @@ async fn create(args: &CreateArgs, catalogues: &dyn Catalogues) -> Result<()> {
         pace: args.pace,
         retention: args.retention.given(),
         age_max: args.max_age,
+        without_branches: args.without_branches,
     };
     let (path, access) = (&args.store, &args.access.access());
     let (target, location) = (&args.target, Location { path, access });
     let on_backup = &|created| print_created(args, created);
     if !args.continuous {
-        return dbos_backup::create(target, location, options, catalogues)
-            .await
-            .map(on_backup);
+        let mut created = dbos_backup::create(target, location, options, catalogues).await?;
+        let incomplete = created.incomplete.take();
+        on_backup(created);
+        return incomplete.map_or(Ok(()), Err);
     }
     let continuous = Continuous {
         target,
@@ -265,6 +271,7 @@ fn print_created(args: &CreateArgs, created: Created) {
         written_bytes,
         compressed_bytes,
         pruned,
+        ..
     } = created;
     let mut json = summary.json();
     json["written_bytes"] = written_bytes.into();

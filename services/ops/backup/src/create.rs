@@ -14,7 +14,7 @@ use crate::prune::{Pruned, Retention, prune_locked};
 use crate::scan::{Piece, Scan};
 use crate::session::{Session, Stop};
 use crate::store::{Location, Store, new_holder};
-use crate::{Catalogues, erasures, watch};
+use crate::{Catalogues, branches, erasures, watch};
 
 const OMITTED: &str = include_str!("../sql/omitted.sql");
 /// Snapshots that one command tries.
@@ -30,6 +30,8 @@ pub struct CreateOptions {
     pub retention: Option<Retention>,
     /// From now on, a failed backup, or a newest backup older than this, is a problem of the cluster.
     pub age_max: Option<Duration>,
+    /// Unmerged branches, which no backup holds, are no failure.
+    pub without_branches: bool,
 }
 
 pub struct Created {
@@ -39,6 +41,8 @@ pub struct Created {
     /// Their size after compression.
     pub compressed_bytes: u64,
     pub pruned: Option<Pruned>,
+    /// The backup is stored, but the command must fail because it lacks branches.
+    pub incomplete: Option<Failure>,
 }
 
 /// Copies all databases and roles of `target` into a store. It needs a superuser.
@@ -75,7 +79,12 @@ pub fn create<'a>(
         let work = async {
             let store = store?;
             (watch::list_backups(target, &name, &store).await).unwrap_or_else(warn);
+            // A branch that is merged after the snapshot must count too.
+            let unmerged = session.query(branches::UNMERGED).await?;
             let mut created = add(session, &store, options, catalogues, None).await?;
+            if !options.without_branches {
+                created.incomplete = branches::left_out(&unmerged);
+            }
             stamp = Some(created.summary.stamp);
             let finished = finish(target, &store, options.retention).await;
             (watch::list_backups(target, &name, &store).await).unwrap_or_else(warn);
@@ -86,7 +95,11 @@ pub fn create<'a>(
             Ok(created)
         };
         let result: Result<Created> = work.await;
-        watch::record(target, &name, stamp, result.as_ref().err())
+        let failure = match &result {
+            Ok(created) => created.incomplete.as_ref(),
+            Err(failure) => Some(failure),
+        };
+        watch::record(target, &name, stamp, failure)
             .await
             .unwrap_or_else(warn);
         result
@@ -207,6 +220,7 @@ async fn take(
         compressed_bytes: manifest.compressed_bytes,
         summary: manifest.commit()?,
         pruned: None,
+        incomplete: None,
     })
 }
 

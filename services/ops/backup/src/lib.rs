@@ -8,6 +8,7 @@
 //! Only the SQL engine can read a catalogue. The caller supplies that as [`Catalogues`], so that
 //! this crate does not depend on the engine. `services/dbos/src/kernel.rs` has the implementation.
 
+mod branches;
 mod chain;
 mod checksum;
 mod chunks;

@@ -10,9 +10,9 @@ use tokio_postgres::Client;
 
 use crate::chain::Damage;
 use crate::listing::Listing;
-use crate::ownership;
 use crate::store::{Location, Store};
 use crate::verify::is_finding;
+use crate::{branches, ownership};
 
 const INSTALLED: &str = include_str!("../sql/installed.sql");
 const INSTALL: &str = include_str!("../sql/install.sql");
@@ -140,6 +140,7 @@ pub(crate) struct Status<'a> {
     client: Option<Client>,
     store: String,
     age_max: Duration,
+    without_branches: bool,
     /// The last warning, so that each is printed once.
     warning: Option<String>,
     pub registered_as: String,
@@ -156,13 +157,14 @@ pub(crate) struct Status<'a> {
 }
 
 impl<'a> Status<'a> {
-    pub fn new(target: &'a dyn Servers, store: String, age_max: Duration) -> Self {
+    pub fn new(target: &'a dyn Servers, store: String, age_max: Duration, without_branches: bool) -> Self {
         Self {
             target,
             client: None,
             registered_as: store.clone(),
             store,
             age_max,
+            without_branches,
             warning: None,
             covered: None,
             damage: Vec::new(),
@@ -205,6 +207,12 @@ impl<'a> Status<'a> {
                 install(client).await?
             }
         };
+        // A continuous backup must go on, so the branches that it lacks are a problem of the cluster.
+        let mut left_out = None;
+        if failure.is_none() && !self.without_branches {
+            left_out = branches::left_out(&client.query(branches::UNMERGED, &[]).await?);
+        }
+        let failure = failure.or(left_out.as_ref());
         let age_max_s = self.age_max.as_secs_f64();
         client
             .execute(

@@ -96,6 +96,35 @@ fn a_copy_reports_its_inherited_store_until_it_takes_it_over() {
 }
 
 #[test]
+fn a_backup_that_lacks_unmerged_branches_is_stored_and_fails() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    site.sql("default", "CREATE TABLE t AS SELECT 1 AS n");
+    let create = "backup create b --incremental --pace 100 --max-age 1h";
+    site.run("branch create job-0-1-0-1-abcdef --expires 1h");
+    site.run(create);
+
+    let review = "job-0-2-0-1-abcdef";
+    site.run(&format!("branch create {review}"));
+    site.run("branch create draft --expires 1h");
+    site.refused(create, 1, &format!("these branches: draft, {review}\n"));
+    assert_eq!(site.value("default", PROBLEMS), "backup_failed");
+    restore(&site, "b --number 2");
+    assert_eq!(site.value("copy", "TABLE t"), 1);
+    site.run(&format!("{create} --without-branches"));
+    assert_eq!(site.value("default", PROBLEMS), "");
+
+    let backup = start(&site, "b");
+    let awaited = |problems: &str| {
+        wait_until("the report", || site.value("default", PROBLEMS) == problems);
+    };
+    awaited("backup_failed");
+    site.run("branch rm draft");
+    site.run(&format!("branch rm {review}"));
+    awaited("");
+    stop(&site, backup);
+}
+
+#[test]
 fn a_continuous_backup_whose_store_vanishes_takes_a_new_backup() {
     let site = Site::new("--nodes 1 --partitions 2");
     fill(&site, 1000);

@@ -76,6 +76,7 @@ impl Continuous<'_> {
                     self.target,
                     name,
                     self.options.age_max.unwrap_or(DEFAULT_AGE_MAX),
+                    self.options.without_branches,
                 ),
                 lost: None,
                 has_started: false,
