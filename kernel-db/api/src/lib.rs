@@ -21,3 +21,6 @@ pub use kernel_base::topology::NodeAddress;
 pub use kernel_base::{Class, Error, FORMAT_VERSION, Result, error};
 pub use kernel_sql_types::{DataType, Value, admin as records};
 pub use problems::NodeProblem;
+
+/// Begins the name of a directory beside a node's data, in which a recovery has left the original data.
+pub const BEFORE_RECOVERY: &str = "before-recovery-";

@@ -413,6 +413,15 @@ fn it_survives_kills_keeps_the_original_and_refuses_lost_nodes() {
         "cannot rejoin",
     );
     assert_eq!(sql(&home, BALANCES), "200,105");
+
+    run(&home, "governance mark account --subject id --personal balance");
+    wait_until("an erasure that names the originals", || {
+        let ended = home.output(&["forget", "1", "--yes", "--timeout", "5s"]);
+        assert_eq!(ended.code, Some(1), "{ended:?}");
+        ended.stderr.contains("before-recovery-1")
+    });
+    fs::remove_dir_all(dir.join("before-recovery-1")).unwrap();
+    run(&home, "forget 1 --yes");
 }
 
 #[test]

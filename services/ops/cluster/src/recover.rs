@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dbos_operation::{Failure, Progress, Result, cannot};
-use kernel_api::{NodeAddress, NodeConfig};
+use kernel_api::{BEFORE_RECOVERY, NodeAddress, NodeConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::home::replace_file;
@@ -212,7 +212,7 @@ fn build(
         .build(survivors, &scratch, &work.join(NEW_DATA))
         .map_err(node_failure)?;
     fs::remove_dir_all(&scratch)?;
-    let numbered = |number: u32| work.with_file_name(format!("before-recovery-{number}"));
+    let numbered = |number: u32| work.with_file_name(format!("{BEFORE_RECOVERY}{number}"));
     let mut number = 1;
     while numbered(number).exists() {
         number += 1;

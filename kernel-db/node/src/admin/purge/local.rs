@@ -1,6 +1,7 @@
 //! One node's part in a purge: it rewrites its state stores, and then its log.
 
 use std::future::ready;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use crate::event_loop::maintenance::flush_report;
 use crate::gateway::Connections;
 use crate::peers::arrivals::Arrivals;
 use crate::protocol::answer;
+use kernel_api::BEFORE_RECOVERY;
 use kernel_base::error::Result;
 use kernel_host::State;
 use kernel_host::disk::datadir;
@@ -73,7 +75,7 @@ impl Purges {
                             stamp,
                             transactions,
                         } => Ok(purges.older_readers(stamp, transactions).await),
-                        Request::Rewrite(goal) => purges.rewrite_files(goal).await,
+                        Request::Rewrite(goal) => purges.purge_node(goal).await,
                     }
                 });
         async move {
@@ -103,6 +105,18 @@ impl Purges {
             true => Verdict::Waiting("open transactions to end".to_owned()),
             false => Verdict::Clear,
         }
+    }
+
+    /// No purge can rewrite the data that a recovery has set aside, and only the operator may delete it.
+    async fn purge_node(&self, goal: Goal) -> Result<Verdict> {
+        let verdict = self.rewrite_files(goal).await?;
+        let Some(originals) = left_by_recovery(&self.cluster.config.data_dir) else {
+            return Ok(verdict);
+        };
+        Ok(Verdict::Waiting(format!(
+            "you to delete {}, which holds the data from before a recovery",
+            originals.display()
+        )))
     }
 
     /// Visits one replica at a time, which bounds the disk space that the copies need.
@@ -176,4 +190,13 @@ impl Purges {
             .has_replaced_state()?
             .then_some("to delete its replaced state"))
     }
+}
+
+fn left_by_recovery(data_dir: &Path) -> Option<PathBuf> {
+    let siblings = std::fs::read_dir(data_dir.parent()?).ok()?;
+    let found = siblings.flatten().find(|sibling| {
+        let name = sibling.file_name();
+        name.to_string_lossy().starts_with(BEFORE_RECOVERY)
+    });
+    found.map(|sibling| sibling.path())
 }
