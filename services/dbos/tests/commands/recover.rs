@@ -414,7 +414,10 @@ fn it_survives_kills_keeps_the_original_and_refuses_lost_nodes() {
     );
     assert_eq!(sql(&home, BALANCES), "200,105");
 
-    run(&home, "governance mark account --subject id --personal balance");
+    run(
+        &home,
+        "governance mark account --subject id --personal balance",
+    );
     wait_until("an erasure that names the originals", || {
         let ended = home.output(&["forget", "1", "--yes", "--timeout", "5s"]);
         assert_eq!(ended.code, Some(1), "{ended:?}");

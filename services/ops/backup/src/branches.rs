@@ -18,7 +18,8 @@ pub fn left_out(rows: &[Row]) -> Option<Failure> {
     if rows.len() > NAMES_MAX {
         names += &format!(" and {} more", rows.len() - NAMES_MAX);
     }
-    let message = format!("the backup restores the trunk, but not the work in these branches: {names}");
+    let message =
+        format!("the backup restores the trunk, but not the work in these branches: {names}");
     let hint = "merge or drop them, or give `dbos backup create` the flag --without-branches";
     Some(Failure::new(message).hint(hint))
 }

@@ -157,7 +157,12 @@ pub(crate) struct Status<'a> {
 }
 
 impl<'a> Status<'a> {
-    pub fn new(target: &'a dyn Servers, store: String, age_max: Duration, without_branches: bool) -> Self {
+    pub fn new(
+        target: &'a dyn Servers,
+        store: String,
+        age_max: Duration,
+        without_branches: bool,
+    ) -> Self {
         Self {
             target,
             client: None,

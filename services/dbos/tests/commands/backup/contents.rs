@@ -85,7 +85,7 @@ fn the_services_continue_in_a_restored_cluster() {
     site.run("queue create orders");
     site.run("queue send orders first");
     site.run("run -- echo before");
-    // Each appends a line to a file with the name of its cluster.
+    // Each appends a line to a file with the name of its cluster. A deployed application is a service.
     let note = site.path("note");
     let script = "#!/bin/sh\necho >> \"$1-${DBOS_TASK_CLUSTER:-default}\"; sleep ${2:-0}\n";
     std::fs::write(&note, script).unwrap();
@@ -102,11 +102,18 @@ fn the_services_continue_in_a_restored_cluster() {
         note,
         &format!("{}/cron", site.0.path().display()),
     ]);
+    site.sql(
+        "default",
+        "CREATE TABLE watched (id int PRIMARY KEY) WITH (dbos.provenance = 'write_data');
+         SELECT provenance.add_alert('written', $$SELECT at, table_name AS subject, 1 AS amount
+                                                  FROM events WHERE table_name = 'public.watched'$$)",
+    );
     site.run("backup create b --pace 100");
     site.run("down");
     site.run("cluster up --name copy --nodes 1 --partitions 3");
     site.run("backup restore b --name copy");
     site.run("up --name copy --no-dashboard");
+    site.sql("copy", "INSERT INTO watched VALUES (1)");
     assert_eq!(site.run("fs cat --name copy /file"), text);
     let received = site.run("queue receive --name copy --ack orders");
     assert!(received.contains("first"), "{received}");
@@ -118,11 +125,20 @@ fn the_services_continue_in_a_restored_cluster() {
     let has_run = |name: &str| site.path(&format!("{name}-copy")).exists();
     let kinds = ["service", "running", "cron"];
     assert_eq!(kinds.map(has_run), [false; 3]);
+    assert_eq!(site.value("copy", "SELECT provenance.alerts_due()"), false);
+    let has_fired = || {
+        site.value(
+            "copy",
+            "SELECT fired > 0 FROM provenance.alert WHERE name = 'written'",
+        ) == true
+    };
+    assert!(!has_fired());
     let status = site.run("status --name copy");
     let fix = "backup release --name copy";
     assert!(status.contains(&format!("`dbos {fix}`")), "{status}");
     assert_eq!(site.json(fix)["released"], true);
     wait_until("the released work", || kinds.map(has_run) == [true; 3]);
+    wait_until("the released alert", has_fired);
     assert!(!site.run("status --name copy").contains("restored"));
     assert_eq!(site.json(fix)["released"], false);
 }

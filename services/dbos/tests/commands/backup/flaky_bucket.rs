@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 use base64::Engine;
@@ -33,6 +33,8 @@ struct Bucket {
     /// The content of each object, and the time of its upload.
     objects: BTreeMap<String, (Vec<u8>, String)>,
     injected: BTreeSet<Fault>,
+    /// The region for which the last request was signed.
+    region: String,
 }
 
 struct Request {
@@ -100,6 +102,8 @@ impl Bucket {
 
     /// `None` drops the connection.
     fn respond(&mut self, mut request: Request) -> Option<Response> {
+        let scope = &request.query["X-Amz-Credential"];
+        self.region = scope.split('/').nth(2).unwrap().to_owned();
         let fault = self.next_fault();
         let damage = |bytes: &mut [u8]| {
             if let (Some(Fault::Damage), Some(last)) = (fault, bytes.last_mut()) {
@@ -193,7 +197,7 @@ fn serve(mut stream: TcpStream, bucket: &Mutex<Bucket>) -> io::Result<()> {
     stream.write_all(&[head.as_bytes(), &body].concat())
 }
 
-fn every_backup_restores(seed: u64) {
+fn start_server(seed: u64) -> (SocketAddr, Arc<Mutex<Bucket>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = listener.local_addr().unwrap();
     let bucket = Arc::new(Mutex::new(Bucket {
@@ -207,6 +211,11 @@ fn every_backup_restores(seed: u64) {
             std::thread::spawn(move || serve(stream, &bucket));
         }
     });
+    (endpoint, bucket)
+}
+
+fn every_backup_restores(seed: u64) {
+    let (endpoint, bucket) = start_server(seed);
     let site = Site::new("--nodes 1 --partitions 2");
     let credentials = "\u{feff}export AWS_ACCESS_KEY_ID='test' # ours\r\nexport AWS_SECRET_ACCESS_KEY=\"secret\"\r\n";
     std::fs::write(site.path("aws"), credentials).unwrap();
@@ -234,6 +243,37 @@ fn every_backup_restores(seed: u64) {
 #[test]
 fn every_backup_in_a_flaky_bucket_restores() {
     every_backup_restores(1);
+}
+
+#[test]
+fn requests_are_signed_for_the_region_of_the_first_source_that_has_one() {
+    let (endpoint, bucket) = start_server(1);
+    let site = Site(testkit::Home::new());
+    let signed = |flags: &str, variables: &[(&str, &str)]| {
+        let store = format!("s3://bucket/b --s3-endpoint http://{endpoint} --s3-credentials aws");
+        let mut command = site.command(&format!("backup prune {store} --keep 1{flags}"));
+        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("AWS_")) {
+            command.env_remove(name);
+        }
+        command.env("HOME", site.0.path());
+        command.envs(variables.iter().copied()).output().unwrap();
+        std::mem::take(&mut bucket.lock().unwrap().region)
+    };
+    let keys = "[default]\naws_access_key_id = test\naws_secret_access_key = secret\n";
+    std::fs::write(site.path("aws"), keys).unwrap();
+    assert_eq!(signed("", &[]), "us-east-1");
+    std::fs::create_dir(site.path(".aws")).unwrap();
+    std::fs::write(site.path(".aws/config"), "[default]\nregion = shared\n").unwrap();
+    assert_eq!(signed("", &[]), "shared");
+    std::fs::write(site.path("aws"), format!("{keys}region = file\n")).unwrap();
+    assert_eq!(signed("", &[]), "file");
+    let variables = [
+        ("AWS_DEFAULT_REGION", "fallback"),
+        ("AWS_REGION", "variable"),
+    ];
+    assert_eq!(signed("", &variables[..1]), "fallback");
+    assert_eq!(signed("", &variables), "variable");
+    assert_eq!(signed(" --s3-region flag", &variables), "flag");
 }
 
 #[test]
