@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, WriteHalf};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, interval, sleep, timeout_at};
 
+use super::channel::{Channel, Sender};
 use super::pmi::Pmi;
 use super::pmix::{self, Machines, Pmix};
 use super::terminal::{self, RawMode};
@@ -27,10 +28,6 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(10);
 const TICK: Duration = Duration::from_millis(100);
 /// A longer line is written without waiting for its end.
 const LINE_BYTES_MAX: usize = 1 << 20;
-
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// The tasks of one node.
 pub struct Place {
@@ -66,7 +63,7 @@ pub struct Step {
 
 /// The connections of a running step.
 struct Nodes {
-    requests: Vec<WriteHalf<Box<dyn Stream>>>,
+    requests: Vec<Sender>,
     reports: BoxStream<'static, (usize, io::Result<Report>)>,
     /// Where the nodes reach this process.
     own_ip: IpAddr,
@@ -76,21 +73,23 @@ impl Nodes {
     /// The reports tell of a node that is gone.
     async fn tell(&mut self, request: Request) {
         for node in &mut self.requests {
-            let _ = wire::send(node, &request).await;
+            let _ = node.send(&request).await;
         }
     }
 }
 
-async fn connect(address: &str, key: &str) -> io::Result<TcpStream> {
+/// Also returns this side's address.
+async fn connect(address: &str, key: &str) -> io::Result<(Channel, IpAddr)> {
     let late = Instant::now() + CONNECT_TIMEOUT;
     loop {
         let attempt = async {
-            let mut stream = TcpStream::connect(address).await?;
-            wire::authenticate(&mut stream, key, address, false).await?;
-            io::Result::Ok(stream)
+            let stream = TcpStream::connect(address).await?;
+            let own_ip = stream.local_addr()?.ip();
+            let channel = Channel::secure(stream, key, address, false).await?;
+            io::Result::Ok((channel, own_ip))
         };
         match timeout_at(late, attempt).await? {
-            Ok(stream) => return Ok(stream),
+            Ok(connected) => return Ok(connected),
             // A sandbox accepts connections before its step server does, and closes them.
             Err(error) if error.kind() != ErrorKind::Other && Instant::now() + TICK < late => {
                 sleep(CONNECT_PAUSE).await;
@@ -173,15 +172,9 @@ impl Step {
                     .push(("PMI_ID".into(), pmi.id_of(task.rank).to_string()));
                 task.variables.extend(pmi.pmix.variables(task.rank));
             }
-            wire::send(
-                node,
-                &Request::Start(
-                    Box::new(self.launch.clone()),
-                    place.tasks.clone(),
-                    terminal::size(),
-                ),
-            )
-            .await?;
+            let launch = Box::new(self.launch.clone());
+            let start = Request::Start(launch, place.tasks.clone(), terminal::size());
+            node.send(&start).await?;
         }
         if !self.launch.owns_job {
             rustix::thread::set_name(crate::runner::STEP_CLIENT)?;
@@ -212,26 +205,24 @@ impl Step {
         let (mut requests, mut reports, mut own_ip) =
             (Vec::new(), Vec::new(), IpAddr::from(Ipv4Addr::LOCALHOST));
         for (at, place) in self.places.iter().enumerate() {
-            let stream: Box<dyn Stream> = if let Some(address) = &place.address {
-                let stream = connect(address, &self.key).await;
-                let stream = stream.map_err(|error| {
+            let channel = if let Some(address) = &place.address {
+                let (channel, ip) = connect(address, &self.key).await.map_err(|error| {
                     Error::other(format!("cannot reach the job at {address}: {error}"))
                 })?;
-                own_ip = Some(stream.local_addr()?.ip())
-                    .filter(|ip| !ip.is_loopback())
-                    .unwrap_or(own_ip);
-                Box::new(stream)
+                if !ip.is_loopback() {
+                    own_ip = ip;
+                }
+                channel
             } else {
                 let (own, other) = tokio::io::duplex(4 * wire::CHUNK_BYTES);
-                tokio::spawn(super::node::host(other, false));
-                Box::new(own)
+                tokio::spawn(super::node::host(Channel::plain(other), false));
+                Channel::plain(own)
             };
-            let (from, to) = tokio::io::split(stream);
-            requests.push(to);
+            requests.push(channel.sender);
             reports.push(
-                stream::unfold(Some(BufReader::new(from)), move |from| async move {
+                stream::unfold(Some(channel.receiver), move |from| async move {
                     let mut from = from?;
-                    let report = wire::receive::<Report>(&mut from).await;
+                    let report = from.receive::<Report>().await;
                     let next = report.is_ok().then_some(from);
                     Some(((at, report), next))
                 })

@@ -9,6 +9,7 @@
 //! * `node` starts the tasks of one node: in the client itself, or in the step server ([`serve`]).
 //! * [`Slots`] keeps concurrent steps from using the same processors.
 
+mod channel;
 mod client;
 mod node;
 pub(crate) mod pmi;

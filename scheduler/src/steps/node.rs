@@ -10,14 +10,15 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use rustix::termios::{Winsize, tcsetwinsize};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinSet;
 
+use super::channel::Channel;
 use super::pmix::Scratch;
 use super::sys;
-use super::wire::{self, CHUNK_BYTES, Data, Input, Launch, Report, Request, Task};
+use super::wire::{CHUNK_BYTES, Data, Input, Launch, Report, Request, Task};
 
 /// One task may read this far ahead of another.
 const INPUT_CHUNKS: usize = 256;
@@ -56,13 +57,10 @@ impl Drop for Group {
 }
 
 /// Returns the step's exit code if the job ends with it.
-pub async fn host(
-    stream: impl AsyncRead + AsyncWrite + Send + 'static,
-    is_remote: bool,
-) -> io::Result<Option<u8>> {
-    let (from, mut to) = tokio::io::split(stream);
-    let mut from = BufReader::new(from);
-    let Request::Start(mut launch, tasks, size) = wire::receive(&mut from).await? else {
+pub async fn host(channel: Channel, is_remote: bool) -> io::Result<Option<u8>> {
+    let mut from = channel.receiver;
+    let mut to = channel.sender;
+    let Request::Start(mut launch, tasks, size) = from.receive().await? else {
         return Ok(None);
     };
     let scratch = hold_scratch(&mut launch);
@@ -71,7 +69,7 @@ pub async fn host(
     let (mut work, mut readers, mut terminal) = (JoinSet::new(), Vec::new(), None);
     work.spawn(async move {
         while let Some(report) = outgoing.recv().await
-            && wire::send(&mut to, &report).await.is_ok()
+            && to.send(&report).await.is_ok()
         {}
     });
     // Tasks may share a file, so all are emptied before one starts.
@@ -108,7 +106,7 @@ pub async fn host(
         }
     });
     let code = loop {
-        match wire::receive(&mut from).await {
+        match from.receive().await {
             Ok(Request::Input(data)) => _ = input.send(data.bytes()?.into()).await,
             Ok(Request::Signal(number)) => _ = signals.send(number),
             Ok(Request::Resize(size)) => terminal.iter().for_each(|own| resize(own, size)),

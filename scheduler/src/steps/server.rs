@@ -9,7 +9,8 @@ use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::{node, wire};
+use super::channel::Channel;
+use super::node;
 use crate::jobs::variables::GANG_KEY;
 
 /// Rank 0 ends the job if its client has not come by then.
@@ -37,14 +38,11 @@ pub async fn serve() -> io::Result<u8> {
     let listener =
         listener.map_err(|error| Error::other(format!("cannot listen on {address}: {error}")))?;
     let (awaits_client, late) = (Cell::new(rank == 0), Instant::now() + CLIENT_TIMEOUT);
-    let host = async |mut stream: TcpStream| {
-        timeout(
-            PROOF_TIMEOUT,
-            wire::authenticate(&mut stream, &key, address, true),
-        )
-        .await??;
+    let host = async |stream: TcpStream| {
+        let channel = Channel::secure(stream, &key, address, true);
+        let channel = timeout(PROOF_TIMEOUT, channel).await??;
         awaits_client.set(false);
-        node::host(stream, true).await
+        node::host(channel, true).await
     };
     let (mut open, mut is_stopping) = (FuturesUnordered::new(), false);
     while !is_stopping || !open.is_empty() {

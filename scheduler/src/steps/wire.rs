@@ -1,20 +1,13 @@
-//! The messages between a step's client and a node. Each is one line of JSON.
-//!
-//! Over TCP, both sides first prove that they know the gang's key. The messages are not encrypted.
+//! The messages between a step's client and a node.
 
 use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use ring::hmac;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
 
 pub const CHUNK_BYTES: usize = 32 << 10;
-const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 
 /// What all tasks of a step share.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -91,66 +84,5 @@ impl Data {
 
     pub fn bytes(&self) -> io::Result<Vec<u8>> {
         BASE64_STANDARD.decode(&self.0).map_err(io::Error::other)
-    }
-}
-
-pub async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
-    let mut line = serde_json::to_vec(message)?;
-    line.push(b'\n');
-    to.write_all(&line).await
-}
-
-pub async fn receive<T: DeserializeOwned>(
-    from: &mut BufReader<impl AsyncRead + Unpin>,
-) -> io::Result<T> {
-    let mut line = Vec::new();
-    from.take(MESSAGE_BYTES_MAX)
-        .read_until(b'\n', &mut line)
-        .await?;
-    Ok(serde_json::from_slice(&line)?)
-}
-
-/// `address` is the server's, so a proof for one node is none for another.
-pub async fn authenticate(
-    stream: &mut TcpStream,
-    key: &str,
-    address: &str,
-    is_server: bool,
-) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    rustix::net::sockopt::set_socket_keepalive(&*stream, true)?;
-    let key = hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes());
-    let (own, mut other, mut proof) = (uuid::Uuid::new_v4().into_bytes(), [0; 16], [0; 32]);
-    stream.write_all(&own).await?;
-    stream.read_exact(&mut other).await?;
-    let text = |side: bool, first: &[u8], second: &[u8]| {
-        [&[u8::from(side)], first, second, address.as_bytes()].concat()
-    };
-    stream
-        .write_all(hmac::sign(&key, &text(is_server, &own, &other)).as_ref())
-        .await?;
-    stream.read_exact(&mut proof).await?;
-    hmac::verify(&key, &text(!is_server, &other, &own), &proof)
-        .map_err(|_| io::Error::other("the peer belongs to another job"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn only_the_same_key_and_address_pass() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        for (key, address, passes) in [("k", "a", true), ("x", "a", false), ("k", "b", false)] {
-            let mut client = TcpStream::connect(listener.local_addr().unwrap())
-                .await
-                .unwrap();
-            let mut server = listener.accept().await.unwrap().0;
-            let both = tokio::join!(
-                authenticate(&mut client, key, address, false),
-                authenticate(&mut server, "k", "a", true)
-            );
-            assert_eq!((both.0.is_ok(), both.1.is_ok()), (passes, passes));
-        }
     }
 }
