@@ -138,7 +138,7 @@ pub enum Cause {
     Stopped,
     /// The lease ran out.
     WorkerLost,
-    /// A draining worker did not start the attempt.
+    /// The worker did not start the attempt, because it drains or the replica's port is taken.
     Returned,
     /// The command of an atomic task succeeded, but its branch conflicts with the trunk.
     Conflict,

@@ -24,6 +24,8 @@ use crate::steps::pmi::Abort;
 use crate::worker::may_pass;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Slows the attempts of a replica while other programs have all ports of its pool.
+const TAKEN_PORT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The order to stop, which is the drop of its sender, and the changes of a running attempt.
 type Steering = (oneshot::Receiver<()>, watch::Receiver<Amendments>);
@@ -205,6 +207,15 @@ async fn prepare(
     })
 }
 
+/// The port of a replica, if another program listens on it. That program would pass the replica's
+/// health checks, and get its clients.
+async fn taken_port(context: &Context, order: &Order) -> Option<u16> {
+    let port = order.port.filter(|_| order.is_service())? as u16;
+    let bound = dbos_client::listener::bind((&*context.host, port)).await;
+    let is_taken = bound.is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse);
+    is_taken.then_some(port)
+}
+
 async fn execute(
     context: &Context,
     order: &mut Order,
@@ -212,6 +223,15 @@ async fn execute(
     steering: Steering,
     log: &mut Log<'_>,
 ) -> std::io::Result<Ended> {
+    if let Some(port) = taken_port(context, order).await {
+        let detail = format!("another program uses the port {port}");
+        log.notice(&detail);
+        tokio::time::sleep(TAKEN_PORT_PAUSE).await;
+        return Ok(Ended {
+            detail: Some(detail),
+            ..Ended::because(Cause::Returned)
+        });
+    }
     let mut prepared = match prepare(context, order, gpus, log).await {
         Err(_) if context.lease.borrow().left().is_zero() => {
             return Ok(Ended::because(Cause::WorkerLost));

@@ -1,6 +1,5 @@
 //! `dbos service` and `dbos cron`.
 
-use std::io::{Read, Write};
 use std::net::TcpListener;
 
 use testkit::wait_until;
@@ -61,35 +60,26 @@ fn a_service_is_created_restarted_updated_and_removed(site: &Site) {
     site.assert_fails("service logs web", 4, "there is no service web");
 }
 
-/// The test itself listens on the replica's port.
+/// The test itself listens on the port that the pool gives out first.
 fn tcp_and_http_checks_ask_the_port_of_the_replica(site: &Site) {
-    let port = site.home.port() + 30;
-    let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
-    site.ok(&format!(
-        "sql -c 'UPDATE sched.pool SET first_port = {port}, last_port = {port}'"
-    ));
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let mut request = [0; 1024];
-            let _ = stream.read(&mut request);
-            let status = if request.starts_with(b"GET /up ") {
-                204
-            } else {
-                503
-            };
-            let _ = write!(stream, "HTTP/1.1 {status} X\r\n\r\n");
-        }
-    });
+    let free = site.home.port() + 30;
+    let taken = free + 1;
+    let _listener = TcpListener::bind(("127.0.0.1", taken)).unwrap();
+    site.write("up", "");
     for (check, code) in [
         ("--health-tcp", 0),
         ("--health-http /up", 0),
         ("--health-http /down --timeout 2s", 1),
     ] {
-        site.assert_fails(
-            &format!("service create s --wait {check} -- sleep 600"),
-            code,
-            "",
-        );
+        site.ok(&format!(
+            "sql -c 'UPDATE sched.pool SET first_port = {free}, last_port = {taken}, port_cursor = 0'"
+        ));
+        let server = "exec /usr/bin/python3 -m http.server -b 127.0.0.1 $PORT";
+        let create = format!("service create s --wait {check} -- sh -c '{server}'");
+        site.assert_fails(&create, code, "");
+        if code == 0 {
+            assert_eq!(site.rows("service list s")[0]["port"], free);
+        }
         site.ok("service rm s --wait");
     }
 }
