@@ -12,5 +12,8 @@ CREATE TABLE IF NOT EXISTS sched.refusal (
     PRIMARY KEY (pool, worker_id, job_id, task_index)
 );
 
+-- When a worker publishes a refused message again. NULL: at once.
+ALTER TABLE sched.notice ADD COLUMN IF NOT EXISTS retry_at timestamptz;
+
 -- See 0005_liveness.sql.
 SET LOCAL check_function_bodies = off;

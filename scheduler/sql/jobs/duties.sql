@@ -71,7 +71,8 @@ BEGIN
     RETURN QUERY
     SELECT 'notify', sched.duty_owner(in_pool, n.job_id, NULL), n.job_id, j.notify, n.payload::text,
            n.id, NULL::jsonb
-    FROM (SELECT * FROM sched.notice x WHERE x.pool = in_pool ORDER BY x.failures, x.job_id LIMIT 256) n
+    FROM (SELECT * FROM sched.notice x WHERE x.pool = in_pool AND (x.retry_at IS NULL OR x.retry_at <= now())
+          ORDER BY x.failures, x.job_id LIMIT 256) n
     JOIN sched.job j ON j.pool = in_pool AND j.job_id = n.job_id;
 END
 $$;
@@ -122,14 +123,18 @@ BEGIN
             UPDATE sched.service s SET placement_error = in_error WHERE s.pool = in_pool AND s.name = in_target;
         END IF;
     ELSE
-        UPDATE sched.notice n SET failures = n.failures + 1
+        UPDATE sched.notice n SET failures = n.failures + 1,
+            retry_at = at_time + make_interval(secs => least(n.failures, 60))
         WHERE n.pool = in_pool AND n.job_id = in_job_id AND n.id = in_token;
         IF FOUND THEN
             UPDATE sched.job j SET notify_error = in_error
             WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.notify_error IS DISTINCT FROM in_error;
         END IF;
+        -- A refused message ends only with its job's retention, and not within ten hours of tries.
         DELETE FROM sched.notice n WHERE n.pool = in_pool AND n.job_id = in_job_id AND n.id = in_token
-            AND (in_error IS NULL OR n.failures >= 600);
+            AND (in_error IS NULL OR n.failures >= 630 AND EXISTS (
+                SELECT 1 FROM sched.job j, sched.pool p WHERE j.pool = in_pool AND j.job_id = in_job_id
+                    AND p.pool = in_pool AND j.finished_at < at_time - p.keep));
     END IF;
     RETURN sched.dispatch(in_pool, at_time) > 0;
 END

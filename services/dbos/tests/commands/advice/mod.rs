@@ -65,6 +65,7 @@ cases! {
     no_leader: nodes::lose_the_majority => [Run("dbos down"), RunWith("dbos cluster recover", "--yes")];
     no_worker: services::submit_without_a_worker => [Run("dbos up")];
     node_silent: nodes::lose_one_node => [Run("dbos cluster replace")];
+    notify_refused: services::notify_a_full_topic => [Run("dbos job show"), ByHand(services::read_the_topic)];
     replica_damaged: nodes::damage_the_only_copy => MOVE_TO_NEW_CLUSTER;
     replicas_differ: nodes::falsify_two_copies => MOVE_TO_NEW_CLUSTER;
     replicas_missing: nodes::outwait_a_node => [Run("dbos cluster add")];

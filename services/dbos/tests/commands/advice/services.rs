@@ -94,6 +94,26 @@ pub fn refuse_a_report(scene: &mut Scene) {
     scene.shell("dbos job submit -- sh -c 'exit 78' && dbos run -- true");
 }
 
+pub fn notify_a_full_topic(scene: &mut Scene) {
+    scene.shell(UP);
+    scene.shell(
+        "dbos topic create t --max-messages 2 && dbos topic subscribe t --group g --limit 0",
+    );
+    scene.shell("dbos topic publish t x && dbos topic publish t x && dbos run --notify t -- true");
+}
+
+/// The message is not lost after many refusals.
+pub fn read_the_topic(scene: &mut Scene) {
+    scene.sql("UPDATE sched.notice SET failures = 1000, retry_at = NULL");
+    wait_until("a further refusal", || {
+        let sql = "SELECT 1 FROM sched.notice WHERE failures = 1000";
+        scene.site.sql("default", sql).is_empty()
+    });
+    scene.shell("dbos topic subscribe t --group g --limit 2");
+    scene.sql("UPDATE sched.notice SET retry_at = NULL");
+    scene.shell("timeout 120 dbos topic subscribe t --group g --limit 1 | grep succeeded");
+}
+
 pub fn schedule_a_failure(scene: &mut Scene) {
     scene.shell(UP);
     scene.shell("dbos cron add often '* * * * * *' -- false");

@@ -1,4 +1,4 @@
--- The check of the workers' syncs. See 0001_problems.sql.
+-- The checks of the workers' syncs, and of their messages about ended jobs. See 0001_problems.sql.
 
 CREATE OR REPLACE FUNCTION dbos_problem.refused_syncs()
 RETURNS TABLE (kind text, subject text, cause text, fix text) LANGUAGE plpgsql STABLE AS $$
@@ -20,4 +20,17 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE VIEW dbos_problem.workers AS SELECT * FROM dbos_problem.refused_syncs();
+CREATE OR REPLACE FUNCTION dbos_problem.refused_notices()
+RETURNS TABLE (kind text, subject text, cause text, fix text) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT DISTINCT ON (n.pool) 'notify_refused'::text AS kind, n.pool::text,
+           format('the topic of job %s refuses the message about its end', n.job_id),
+           format('read the error with `dbos job show %s --pool %s`, and remove its cause; '
+                  || 'the workers try again within a minute', n.job_id, n.pool)
+    FROM sched.notice n WHERE n.failures >= 3 ORDER BY n.pool, n.job_id;
+END
+$$;
+
+CREATE OR REPLACE VIEW dbos_problem.workers AS
+SELECT * FROM dbos_problem.refused_syncs() UNION ALL SELECT * FROM dbos_problem.refused_notices();
