@@ -172,7 +172,7 @@ impl Access {
         if let Some(service) = &mut sandbox.service {
             service.check_socket = relay.check_path();
         }
-        set_variables(start, identity.host.database(), sandbox.files.is_some())?;
+        set_variables(start, identity.host.database())?;
         start.variables.extend(
             identity
                 .branch
@@ -220,7 +220,7 @@ pub fn service(order: &Order, host: &str, check: Option<&Check>) -> Option<Servi
     })
 }
 
-fn set_variables(start: &mut Start, database: &str, has_files: bool) -> io::Result<()> {
+fn set_variables(start: &mut Start, database: &str) -> io::Result<()> {
     let mut stored: BTreeMap<String, String> =
         serde_json::from_str(start.environment.as_deref().unwrap_or("{}"))?;
     stored.retain(|name, _| !DROPPED.iter().any(|prefix| name.starts_with(prefix)));
@@ -250,10 +250,9 @@ fn set_variables(start: &mut Start, database: &str, has_files: bool) -> io::Resu
         ("DBOS_TASK_URL", &url),
         ("DBOS_TASK_USER", USER),
         ("DBOS_TASK_PASSWORD", ""),
+        // Also without a mount. An empty variable would turn the task's paths into others.
+        ("DBOS_FILES", FILES),
     ];
-    let own = own
-        .into_iter()
-        .chain(has_files.then_some(("DBOS_FILES", FILES)));
     start
         .variables
         .extend(own.map(|(name, value)| (name.into(), value.into())));
