@@ -34,6 +34,14 @@ enum Report {
     Ended(i32),
 }
 
+/// What process 1 learns outside about the parts of the machine that the task may lack.
+struct Expected {
+    environments: Vec<PathBuf>,
+    directory_hint: String,
+    /// False if an earlier task has warned of what the job lacks.
+    warns: bool,
+}
+
 /// Process 1, as the runner sees it.
 pub struct Init {
     pub pid: i32,
@@ -64,12 +72,14 @@ impl Init {
         // This runner serves one job, whose further tasks would only repeat the warnings.
         let warns = !HAS_WARNED.swap(true, Ordering::Relaxed);
         let run = move || {
-            let environments = warns.then(|| missing::environments(start, stored));
-            let hint = missing::directory_hint(start, sandbox);
-            let confined = confine(start, sandbox, &theirs, filter)
+            let expected = Expected {
+                environments: missing::environments(start, sandbox),
+                directory_hint: missing::directory_hint(start, sandbox),
+                warns,
+            };
+            let confined = confine(start, sandbox, &theirs, filter, &expected)
                 .map_err(context("cannot set up the sandbox"));
-            match confined
-                .and_then(|()| launch(start, sandbox, stored, listeners, environments, &hint))
+            match confined.and_then(|()| launch(start, sandbox, stored, listeners, &expected))
             {
                 Ok((command, checks)) => reap(command, &checks, &theirs),
                 Err(error) => send(&theirs, &Report::Refused(Ended::not_started(&error))),
@@ -175,6 +185,7 @@ fn confine(
     sandbox: &Sandbox,
     mut runner: &UnixStream,
     filter: &restrict::Filter,
+    expected: &Expected,
 ) -> io::Result<()> {
     runner.read_exact(&mut [0])?;
     let mut root = Root::begin(sandbox).map_err(context(NO_NAMESPACES))?;
@@ -193,28 +204,27 @@ fn confine(
     // A change of the user resets both. This process has a copy of the runner's memory.
     process::set_parent_process_death_signal(Some(Signal::KILL))?;
     process::set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
-    let writable = root.enter(start.memory)?;
+    let writable = root.enter(start.memory, !expected.environments.is_empty())?;
     if !sandbox.grants.allow_network && !sandbox.isolates_runner() {
         sys::start_loopback().map_err(context("cannot start the loopback interface"))?;
     }
     restrict::apply(&writable, filter, start)
 }
 
-/// Without `environments`, an earlier task has warned of what the job lacks.
 fn launch(
     start: &Start,
     sandbox: &Sandbox,
     stored: Option<&Variables>,
     listeners: Listeners,
-    environments: Option<Vec<PathBuf>>,
-    directory_hint: &str,
+    expected: &Expected,
 ) -> io::Result<(Launched, Checks)> {
     let mut start = start.clone();
-    let of_directory = missing::choose_directory(&mut start, sandbox, directory_hint)?;
+    let of_directory = missing::choose_directory(&mut start, sandbox, &expected.directory_hint)?;
+    let of_environments = missing::replace_environments(&mut start, &expected.environments);
     let mut warnings = missing::keep_output(&mut start, sandbox)?;
-    if let Some(environments) = &environments {
+    if expected.warns {
         warnings.extend(of_directory);
-        warnings.extend(missing::of_environments(environments));
+        warnings.extend(of_environments);
     }
     let warnings = String::from_iter(warnings.iter().map(|text| format!("dbos: {text}\n")));
     io::stderr().write_all(warnings.as_bytes())?;

@@ -2,21 +2,29 @@
 //!
 //! A task fails if it lacks a directory that its submitter has named. If it has only inherited the
 //! directory, it runs in a read-only one. A result that it writes there would be lost, so the write
-//! fails.
+//! fails. In the same way, the system's Python does not run in place of a missing environment's.
 
+use std::fs::{self, Permissions};
 use std::io::{self, Error, ErrorKind};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 
 use super::file_mounts::FileMounts;
 use super::{FILES, NO_DIRECTORY, Sandbox};
-use crate::runner::environment::Variables;
 use crate::runner::protocol::Start;
 
 /// Beside the directory `bin`, each marks an environment of Python or conda.
 const ENVIRONMENT_MARKS: [&str; 2] = ["pyvenv.cfg", "conda-meta"];
+/// Takes the place of a missing environment in `PATH`. Each of its [`PYTHON_PROGRAMS`] fails.
+const NO_PYTHON: &str = "/run/dbos-task/no-python";
+const PYTHON_PROGRAMS: [&str; 4] = ["pip", "pip3", "python", "python3"];
+const NO_PYTHON_SCRIPT: &str = "#!/bin/sh
+echo \"dbos: ${0##*/} belongs to an environment outside the sandbox;\" \\
+    \"grant that with --allow-read, or name the system's program, as in /usr/bin/python3\" >&2
+exit 127
+";
 
 /// Inside a sandbox: true if the file `path` would end with the task.
 pub fn is_scratch(path: &Path) -> bool {
@@ -27,9 +35,11 @@ fn device(path: &Path) -> Option<u64> {
     Some(path.metadata().ok()?.dev())
 }
 
-/// The directories in the task's `PATH` that belong to a virtual environment. Call this outside.
-pub fn environments(start: &Start, stored: Option<&Variables>) -> Vec<PathBuf> {
-    let path = start.variables.get("PATH").or_else(|| stored?.get("PATH"));
+/// The directories in the task's `PATH` that belong to a virtual environment. With another root
+/// directory, the job has asked for the programs there. Call this outside.
+pub fn environments(start: &Start, sandbox: &Sandbox) -> Vec<PathBuf> {
+    let path = start.variables.get("PATH");
+    let path = path.filter(|_| sandbox.grants.rootfs.is_none());
     let is_environment = |bin: &PathBuf| {
         let has_mark = |mark: &&str| bin.with_file_name(mark).exists();
         bin.is_absolute() && bin.ends_with("bin") && ENVIRONMENT_MARKS.iter().any(has_mark)
@@ -38,16 +48,36 @@ pub fn environments(start: &Start, stored: Option<&Variables>) -> Vec<PathBuf> {
     directories.filter(is_environment).collect()
 }
 
-/// A warning for each of the [`environments`] whose programs are missing inside.
-pub fn of_environments(environments: &[PathBuf]) -> impl Iterator<Item = String> {
+/// Creates [`NO_PYTHON`]. Call this inside, while the root is writable.
+pub fn create_failing_python() -> io::Result<()> {
+    fs::create_dir(NO_PYTHON)?;
+    for name in PYTHON_PROGRAMS {
+        let path = Path::new(NO_PYTHON).join(name);
+        fs::write(&path, NO_PYTHON_SCRIPT)?;
+        fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+    }
+    Ok(())
+}
+
+/// Puts [`NO_PYTHON`] in place of each of the [`environments`] whose programs are missing inside.
+/// Returns a warning for each.
+pub fn replace_environments(start: &mut Start, environments: &[PathBuf]) -> Vec<String> {
     let is_missing = |bin: &&PathBuf| !bin.read_dir().is_ok_and(|mut all| all.next().is_some());
-    environments.iter().filter(is_missing).map(|bin| {
-        format!(
-            "the sandbox lacks the environment {} in PATH, so the system's programs run instead; \
+    let mut warnings = Vec::new();
+    for bin in environments.iter().filter(is_missing) {
+        if let Some(path) = start.variables.get_mut("PATH") {
+            let entries = path.split(':').map(|entry| {
+                if Path::new(entry) == bin { NO_PYTHON } else { entry }
+            });
+            *path = Vec::from_iter(entries).join(":");
+        }
+        warnings.push(format!(
+            "the sandbox lacks the environment {} in PATH, so its Python cannot run; \
              --allow-read grants it",
             bin.parent().unwrap_or(bin).display()
-        )
-    })
+        ));
+    }
+    warnings
 }
 
 /// How the task gets its directory, should it lack that. Call this outside.

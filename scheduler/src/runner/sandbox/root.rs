@@ -16,7 +16,7 @@ use rustix::process::{Resource, Rlimit, chdir, chroot, getrlimit, pivot_root, se
 use super::grants::{Granted, open_public};
 use super::mounts::{self, Mounts, PLAIN, Tree, path_of};
 use super::{
-    FILES, NO_DIRECTORY, PROGRAMS, RUNTIME, SOCKET_NAME, SYSTEM, Sandbox, SystemView, sys,
+    FILES, NO_DIRECTORY, PROGRAMS, RUNTIME, SOCKET_NAME, SYSTEM, Sandbox, SystemView, missing, sys,
 };
 use crate::runner::protocol::context;
 
@@ -236,7 +236,7 @@ impl<'a> Root<'a> {
     }
 
     /// Makes it this process's root. Returns the paths that the task may write.
-    pub fn enter(mut self, memory: u64) -> io::Result<Vec<PathBuf>> {
+    pub fn enter(mut self, memory: u64, has_environments: bool) -> io::Result<Vec<PathBuf>> {
         let own_umask = umask(Mode::from_bits_truncate(0o022));
         switch_root(memory.clamp(1 << 20, TMP_BYTES_MAX))?;
         // Parents come before their children.
@@ -247,6 +247,9 @@ impl<'a> Root<'a> {
             mounts.attach(tree).map_err(failed)?;
         }
         fs::create_dir(NO_DIRECTORY)?;
+        if has_environments {
+            missing::create_failing_python()?;
+        }
         self.links
             .extend(LINKS.map(|(path, destination)| (path.into(), destination.into())));
         for (path, destination) in &self.links {
