@@ -8,8 +8,8 @@
 //! * [`Runners`] is the worker's side: it starts runners and reuses idle ones.
 //! * `sandbox` confines a task that asks for it.
 //!
-//! Left out: without a cgroup, a process that has left its session survives if its runner is
-//! killed with SIGKILL. So does the private copy of a script.
+//! Left out: without a cgroup, a daemon, which has left its session and its parent, survives if its
+//! runner is killed with SIGKILL. So does the private copy of a script.
 
 mod account;
 mod affinity;

@@ -17,15 +17,15 @@ pub fn send(pid: i32, signal: Signal) -> bool {
 
 /// Visits the descendants of this process, parents first. `visit` returns false to skip the children.
 pub fn walk(visit: impl FnMut(&Stat) -> bool) {
-    walk_below(getpid().as_raw_pid(), visit);
+    walk_below(&[getpid().as_raw_pid()], visit);
 }
 
-fn walk_below(root: i32, mut visit: impl FnMut(&Stat) -> bool) {
+fn walk_below(roots: &[i32], mut visit: impl FnMut(&Stat) -> bool) {
     let mut children: HashMap<i32, Vec<Stat>> = HashMap::new();
     for stat in processes() {
         children.entry(stat.ppid).or_default().push(stat);
     }
-    let mut parents = vec![root];
+    let mut parents = roots.to_vec();
     while let Some(parent) = parents.pop() {
         for child in children.remove(&parent).unwrap_or_default() {
             if visit(&child) {
@@ -42,7 +42,7 @@ pub fn descendants() -> Vec<i32> {
 
 fn descendants_of(root: i32) -> Vec<i32> {
     let mut found = Vec::new();
-    walk_below(root, |process| {
+    walk_below(&[root], |process| {
         found.push(process.pid);
         true
     });
@@ -129,8 +129,18 @@ impl Drain {
     }
 }
 
-/// Kills the processes of a session. Returns false if none was alive.
+/// Kills the processes of a session, and their descendants in other sessions. Returns false if no
+/// member was alive.
 pub fn kill_session(session: i32) -> bool {
     let members = processes().filter(|stat| stat.session == session && stat.state != 'Z');
-    members.filter(|stat| send(stat.pid, Signal::KILL)).count() > 0
+    let members = Vec::from_iter(members.map(|stat| stat.pid));
+    // A member's end would cut the link to its children.
+    walk_below(&members, |process| {
+        if process.session != session {
+            send(process.pid, Signal::KILL);
+        }
+        true
+    });
+    let killed = members.iter().filter(|pid| send(**pid, Signal::KILL));
+    killed.count() > 0
 }

@@ -74,11 +74,11 @@ fn a_stopped_worker_returns_its_work(site: &Site) {
 fn a_task_that_kills_its_parent_fails_alone(site: &Site) {
     let _worker = site.worker("--cpus 1");
     site.assert_fails(
-        "run -- sh -c 'sleep 600 & kill -9 $PPID; wait'",
+        "run -- sh -c 'sleep 600 & setsid sh -c \"kill -9 $PPID; exec sleep 600\" & wait'",
         137,
         "signal 9",
     );
-    assert_eq!(site.task_processes(), 0);
+    wait_until("the end of its processes", || site.task_processes() == 0);
     site.ok("run true");
 }
 
