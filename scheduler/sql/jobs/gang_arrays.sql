@@ -47,12 +47,15 @@ DECLARE
                            AND s.job_id = in_array_id AND s.task_index = -1),
                           in_pool * 1000000000::int8 + in_array_id);
     env  jsonb := coalesce(spec -> 'env', '{}');
+    shared text[];
 BEGIN
     -- A gang empties its files, unless it is told that other tasks write them too.
-    IF replace(spec ->> 'stdout', '%%', '') !~ '%[0-9]*[ajJ]|^/dev/null$'
-        OR replace(spec ->> 'stderr', '%%', '') !~ '%[0-9]*[ajJ]|^/dev/null$'
-    THEN
-        env := env || '{"DBOS_TASK_OPEN_MODE": "append"}';
+    shared := ARRAY(SELECT stream FROM unnest(ARRAY['stdout', 'stderr']) AS u (stream)
+                    WHERE replace(spec ->> stream, '%%', '') !~ '%[0-9]*[ajJ]|^/dev/null$');
+    IF cardinality(shared) > 0 THEN
+        env := env || jsonb_build_object('DBOS_TASK_OPEN_MODE', 'append', 'DBOS_TASK_OWN_OUTPUT',
+            CASE WHEN cardinality(shared) = 1 AND env ->> 'DBOS_TASK_OPEN_MODE' IS DISTINCT FROM 'append'
+                 THEN CASE shared[1] WHEN 'stdout' THEN 'stderr' ELSE 'stdout' END END);
     END IF;
     RETURN (spec || jsonb_strip_nulls(jsonb_build_object(
         'stdout', sched.name_array_file(spec ->> 'stdout', id, in_index),

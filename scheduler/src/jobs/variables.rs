@@ -11,6 +11,9 @@ pub const INPUT: &str = "DBOS_TASK_INPUT";
 pub const OPEN_MODE: &str = "DBOS_TASK_OPEN_MODE";
 pub const APPEND: &str = "append";
 pub const TRUNCATE: &str = "truncate";
+/// `stdout` or `stderr`: the stream that [`OPEN_MODE`] does not cover, because no other task of the
+/// array shares its file.
+pub const OWN_OUTPUT: &str = "DBOS_TASK_OWN_OUTPUT";
 /// [`IN_PLACE`] or [`LATIN1`]. Without it, the specification's `script` runs as UTF-8.
 pub const SCRIPT: &str = "DBOS_TASK_SCRIPT";
 /// The command names a script in the task's directory. `script` runs only if that file is missing.

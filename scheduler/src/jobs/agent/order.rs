@@ -198,9 +198,14 @@ impl Order {
         let input = launch.controls.stdin_base64;
         let input = input.map(|text| BASE64_STANDARD.decode(text));
         let open_mode = variables.remove(names::OPEN_MODE);
-        let truncates = |pattern: &str| self.truncates(pattern, open_mode.as_deref());
-        let truncate_stdout = launch.stdout.as_deref().is_some_and(truncates);
-        let truncate_stderr = launch.stderr.as_deref().is_some_and(truncates);
+        let own_output = variables.remove(names::OWN_OUTPUT);
+        let truncates = |stream: &str, pattern: Option<&str>| {
+            let is_covered = own_output.as_deref() != Some(stream);
+            let mode = open_mode.as_deref().filter(|_| is_covered);
+            pattern.is_some_and(|pattern| self.truncates(pattern, mode))
+        };
+        let truncate_stdout = truncates("stdout", launch.stdout.as_deref());
+        let truncate_stderr = truncates("stderr", launch.stderr.as_deref());
         let stdin = variables.remove(names::INPUT);
         let script_mode = match variables.remove(names::SCRIPT).as_deref() {
             Some(names::IN_PLACE) => ScriptMode::InPlace,
