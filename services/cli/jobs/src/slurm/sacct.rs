@@ -122,6 +122,7 @@ pub async fn run(options: &Options) -> Result<()> {
         .get("endtime")
         .filter(|own| *own != "now")
         .map_or(Ok(f64::MAX), epoch_s)?;
+    let window_start = options.has("starttime").then_some(since);
     let mut filters = options.clone();
     if jobs.is_empty()
         && !options.has("allusers")
@@ -140,10 +141,8 @@ pub async fn run(options: &Options) -> Result<()> {
     print_header(options, &columns);
     for mut record in records.into_iter().filter(|own| own.submitted_s <= until) {
         record.is_stopping = false;
-        if wanted
-            .as_ref()
-            .is_some_and(|all| !all.contains(&record.slurm_state()))
-        {
+        let matches = |state: &&str| had_state(&record, state, window_start, until);
+        if wanted.as_ref().is_some_and(|all| !all.iter().any(matches)) {
             continue;
         }
         let show = |own: &Record, is_step| {
@@ -166,6 +165,16 @@ pub async fn run(options: &Options) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// True if the job was in that state at some time of the window. Without a start, a job that waits
+/// or runs must still do so.
+fn had_state(record: &Record, state: &str, since: Option<f64>, until: f64) -> bool {
+    match (state, since) {
+        ("RUNNING", Some(_)) => record.started_s.is_some_and(|start| start <= until),
+        ("PENDING", Some(since)) => record.started_s.is_none_or(|start| start > since),
+        _ => record.slurm_state() == state && record.ended_s.is_none_or(|end| end <= until),
+    }
 }
 
 /// A position in [`UNITS`].
