@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 
 use super::attempt::Context;
-use super::gang::Member;
+use super::gang::{Member, machines};
 use super::order::{Launch, Order};
 use crate::jobs::slurm;
 use crate::jobs::spec::Steps;
@@ -14,6 +14,7 @@ use crate::jobs::variables::{
     GANG_KEY, GANG_WORKERS, MPI_OVERSUBSCRIBE, MPI_SLOTS, MPI_WITHOUT_SLURM, STEPS_FILE,
 };
 use crate::runner::{PROGRAMS, Recipients, ScriptMode, Start};
+use crate::steps::pmix::WITHOUT_SHARED_MEMORY;
 
 pub struct Allocation {
     steps: Option<Steps>,
@@ -62,6 +63,11 @@ impl Allocation {
                 .await
                 .map(Some);
         };
+        let peers = Vec::from_iter(order.peers.iter().flat_map(|all| all.split(',')));
+        let (name, value) = WITHOUT_SHARED_MEMORY;
+        if machines(&peers, false).are_shared() && variable(start, name)?.is_none() {
+            start.variables.insert(name.into(), value.into());
+        }
         start.variables.insert(GANG_KEY.into(), key);
         start.variables.extend(
             self.workers

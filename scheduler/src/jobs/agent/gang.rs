@@ -44,7 +44,7 @@ pub struct Member {
     _scratch: Option<Scratch>,
 }
 
-fn machines(peers: &[&str], is_sandboxed: bool) -> Machines {
+pub(super) fn machines(peers: &[&str], is_sandboxed: bool) -> Machines {
     let hosts = peers
         .iter()
         .map(|peer| peer.rsplit_once(':').unwrap_or_default().0);

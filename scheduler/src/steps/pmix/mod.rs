@@ -59,11 +59,17 @@ const SETTINGS: [(&str, &str); 5] = [
     ("MPIR_CVAR_PMI_VERSION", "1"),
 ];
 
+/// Keeps the ranks of `mpirun` from shared memory. It names their files by the host, so those of two
+/// nodes on one machine would collide. The last three are off in distributions' settings, which this
+/// one replaces. The ranks of a step do not need it.
+pub const WITHOUT_SHARED_MEMORY: (&str, &str) = ("OMPI_MCA_btl", "^sm,smcuda,vader,ofi,openib,uct");
+
 /// True for a variable that describes a task's own rank. Its steps and jobs must not inherit it.
 pub fn is_rank_variable(name: &[u8], value: &[u8]) -> bool {
     name.starts_with(b"PMI_")
         || name.starts_with(b"PMIX_")
         || name == b"OMPI_MCA_schizo"
+        || name == WITHOUT_SHARED_MEMORY.0.as_bytes() && value == WITHOUT_SHARED_MEMORY.1.as_bytes()
         || name.starts_with(b"OMPI_MCA_") && scratch::is_path(value)
 }
 
@@ -92,6 +98,11 @@ impl Machines {
 
     pub fn size(&self) -> usize {
         self.0.iter().map(Vec::len).sum()
+    }
+
+    /// True if two ranks are on one machine.
+    pub fn are_shared(&self) -> bool {
+        self.0.len() < self.size()
     }
 
     fn name(number: usize) -> String {
