@@ -79,8 +79,7 @@ impl Init {
             };
             let confined = confine(start, sandbox, &theirs, filter, &expected)
                 .map_err(context("cannot set up the sandbox"));
-            match confined.and_then(|()| launch(start, sandbox, stored, listeners, &expected))
-            {
+            match confined.and_then(|()| launch(start, sandbox, stored, listeners, &expected)) {
                 Ok((command, checks)) => reap(command, &checks, &theirs),
                 Err(error) => send(&theirs, &Report::Refused(Ended::not_started(&error))),
             }

@@ -67,7 +67,11 @@ pub fn replace_environments(start: &mut Start, environments: &[PathBuf]) -> Vec<
     for bin in environments.iter().filter(is_missing) {
         if let Some(path) = start.variables.get_mut("PATH") {
             let entries = path.split(':').map(|entry| {
-                if Path::new(entry) == bin { NO_PYTHON } else { entry }
+                if Path::new(entry) == bin {
+                    NO_PYTHON
+                } else {
+                    entry
+                }
             });
             *path = Vec::from_iter(entries).join(":");
         }

@@ -118,9 +118,41 @@ pub fn sweep() {
 mod tests {
     use super::*;
 
+    fn new_path() -> PathBuf {
+        path_of(&uuid::Uuid::new_v4().to_string())
+    }
+
+    #[test]
+    fn a_sweep_removes_only_the_sessions_that_nobody_holds() {
+        let held = Scratch::hold(&new_path(), None).unwrap();
+        let abandoned = Scratch::hold(&new_path(), None).unwrap();
+        for scratch in [&held, &abandoned] {
+            fs::create_dir_all(scratch.path.join("session/0")).unwrap();
+            assert_eq!(scratch.path.metadata().unwrap().mode() & 0o777, 0o700);
+        }
+        // As after the holder's death.
+        flock(&abandoned.directory, FlockOperation::Unlock).unwrap();
+        sweep();
+        testkit::wait_until("the removal", || !abandoned.path.exists());
+        assert!(held.path.join("session/0").exists());
+    }
+
+    #[test]
+    fn a_link_is_neither_held_nor_followed() {
+        let target = tempfile::tempdir().unwrap();
+        fs::write(target.path().join("kept"), "").unwrap();
+        let link = new_path();
+        std::os::unix::fs::symlink(target.path(), &link).unwrap();
+        let is_refused = Scratch::hold(&link, None).is_err();
+        sweep();
+        fs::remove_file(&link).unwrap();
+        assert!(is_refused);
+        assert!(target.path().join("kept").exists());
+    }
+
     #[test]
     fn the_directory_goes_with_its_last_holder() {
-        let path = path_of(&uuid::Uuid::new_v4().to_string());
+        let path = new_path();
         let first = Scratch::hold(&path, None).unwrap();
         let second = Scratch::hold(&path, None).unwrap();
         fs::write(path.join("segment"), "").unwrap();
