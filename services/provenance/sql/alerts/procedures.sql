@@ -92,8 +92,8 @@ DECLARE
     least_amount int8;
     width        int4;
     oldest       int8;
-    burst        record;
-    published    int4 := 0;
+    payloads     bytea[];
+    published    int4;
 BEGIN
     SELECT threshold, window_s INTO least_amount, width FROM provenance.alert WHERE home = 0 AND name = in_name;
     SELECT min(second) INTO oldest FROM jsonb_to_recordset(in_counts) AS n(name text, second int8) WHERE name = in_name;
@@ -106,7 +106,7 @@ BEGIN
         SELECT 0, n.name, n.subject, n.second, n.amount
         FROM jsonb_to_recordset(in_counts) AS n(name text, subject text, second int8, amount int8) WHERE n.name = in_name
         ON CONFLICT (home, name, subject, second) DO UPDATE SET amount = c.amount + excluded.amount;
-    FOR burst IN
+    WITH burst AS MATERIALIZED (
         SELECT w.subject, min(w.second) AS began, max(w.second) AS ended, max(w.total) AS total, max(b.second) AS known
         FROM (SELECT subject, second, sum(amount) OVER (PARTITION BY subject ORDER BY second
                                                         RANGE BETWEEN width - 1 PRECEDING AND CURRENT ROW) AS total
@@ -114,18 +114,20 @@ BEGIN
                 AND subject IN (SELECT subject FROM jsonb_to_recordset(in_counts) AS n(name text, subject text)
                                 WHERE name = in_name)) w
         LEFT JOIN provenance.alert_burst b ON b.home = 0 AND b.name = in_name AND b.subject = w.subject
-        WHERE w.total >= least_amount AND w.second >= oldest GROUP BY w.subject ORDER BY 4 DESC, 1
-    LOOP
-        INSERT INTO provenance.alert_burst AS b VALUES (0, in_name, burst.subject, burst.ended)
-            ON CONFLICT (home, name, subject) DO UPDATE SET second = greatest(b.second, excluded.second);
-        CONTINUE WHEN burst.known > burst.began - width OR published = 100;
-        PERFORM provenance.alert_check_topic('alerts.' || in_name);
-        PERFORM mq.publish('alerts.' || in_name, convert_to(jsonb_build_object(
-            'alert', in_name, 'subject', burst.subject, 'at', to_timestamp(burst.began), 'amount', burst.total,
-            'threshold', least_amount, 'window_s', width)::text, 'UTF8'));
-        published := published + 1;
-    END LOOP;
+        WHERE w.total >= least_amount AND w.second >= oldest GROUP BY w.subject),
+    noted AS (
+        INSERT INTO provenance.alert_burst AS b SELECT 0, in_name, subject, ended FROM burst
+            ON CONFLICT (home, name, subject) DO UPDATE SET second = greatest(b.second, excluded.second))
+    SELECT array_agg(convert_to(jsonb_build_object(
+               'alert', in_name, 'subject', subject, 'at', to_timestamp(began), 'amount', total,
+               'threshold', least_amount, 'window_s', width)::text, 'UTF8') ORDER BY total DESC, subject)
+        INTO payloads FROM burst WHERE known IS NULL OR known <= began - width;
+    published := coalesce(cardinality(payloads), 0);
     IF published > 0 THEN
+        PERFORM provenance.alert_check_topic('alerts.' || in_name);
+        FOR start IN 1..published BY 500 LOOP
+            PERFORM count(*) FROM mq.publish_batch('alerts.' || in_name, payloads[start:start + 499]);
+        END LOOP;
         UPDATE provenance.alert SET fired = fired + published, fired_at = now() WHERE home = 0 AND name = in_name;
     END IF;
     RETURN published;
