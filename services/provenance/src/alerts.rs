@@ -16,10 +16,12 @@ pub const SERVICE: Service = Service {
         "provenance.alert_burst",
         "provenance.alert_cursor",
         "provenance.alert_state",
+        "provenance.alert_audited",
     ],
     migrations: &[
         sql_file!("alerts/0001_tables.sql"),
         sql_file!("alerts/0002_default_rules.sql"),
+        sql_file!("alerts/0003_audit_rows.sql"),
     ],
     procedures: &[sql_file!("alerts/procedures.sql")],
     replaceable: &[],
@@ -34,7 +36,7 @@ const TRUSTED: &str = include_str!("../sql/alerts/trusted.sql");
 
 /// How often a worker looks for new events while the cluster is written to.
 const POLL: Duration = Duration::from_secs(1);
-/// The rules see a row of the audit table three seconds after it was written.
+/// A node writes its logins to the audit table within this time.
 const AUDIT_DELAY: Duration = Duration::from_secs(4);
 /// An evaluation postpones the next one by less than this.
 const PACING_MAX: Duration = Duration::from_secs(11);

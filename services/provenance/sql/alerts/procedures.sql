@@ -11,11 +11,13 @@ RETURNS TABLE (partition_id int4, after int8, unseen int8, missed int8) LANGUAGE
     WHERE s.last_position > s.after
 $$;
 
--- The time up to which the next evaluation reads the audit table, or NULL if it has nothing new.
--- Nodes write logins in batches, so the newest seconds are not complete yet.
-CREATE OR REPLACE FUNCTION provenance.alert_audit_end(in_after timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
-    SELECT max(at) FROM (SELECT at FROM pg_catalog.dbos_audit
-                         WHERE at > in_after AND at <= now() - interval '3 seconds' ORDER BY at LIMIT 10000) s
+-- The next audit rows that the rules have not seen.
+CREATE OR REPLACE FUNCTION provenance.alert_audit_backlog(in_after timestamptz)
+RETURNS TABLE (at timestamptz, id int8) LANGUAGE sql AS $$
+    SELECT a.at, a.id FROM pg_catalog.dbos_audit a
+    WHERE a.at > in_after
+      AND NOT EXISTS (SELECT 1 FROM provenance.alert_audited s WHERE s.home = 0 AND s.at = a.at AND s.id = a.id)
+    ORDER BY a.at LIMIT 10000
 $$;
 
 -- True if a worker should call run_alerts. It writes nothing and decodes no event. A restored
@@ -25,12 +27,12 @@ CREATE OR REPLACE FUNCTION provenance.alerts_due() RETURNS bool LANGUAGE sql AS 
                    WHERE s.home = 0 AND s.next_at <= now() AND coalesce(current_setting('dbos.held_before', true), '') = ''
                      AND EXISTS (SELECT 1 FROM provenance.alert WHERE home = 0 AND enabled)
                      AND (EXISTS (SELECT 1 FROM provenance.alert_backlog())
-                          OR provenance.alert_audit_end(s.audit_at) IS NOT NULL))
+                          OR EXISTS (SELECT 1 FROM provenance.alert_audit_backlog(s.audit_at))))
 $$;
 
 -- Runs rules in one statement, so that they share one decoding of the events. in_batch has
--- `ranges` of positions, `audit_after` and `audit_end`. Returns `counts` by rule, subject and
--- second, and the `cursors` that the feeds have reached.
+-- `ranges` of positions, and the keys of the `audit` rows after `audit_after`. Returns `counts` by
+-- rule, subject and second, and the `cursors` that the feeds have reached.
 CREATE OR REPLACE FUNCTION provenance.alert_evaluate(in_names text[], in_batch jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
     rules  text;
@@ -57,8 +59,9 @@ BEGIN
             FROM jsonb_to_recordset($1 -> 'ranges') AS b(partition_id int4, after int8, size int4),
                  LATERAL dbos_provenance_feed(b.partition_id, b.after, b.size) e),
         events AS NOT MATERIALIZED (SELECT * FROM alert_feed WHERE is_echo IS NOT TRUE),
-        audit AS (SELECT * FROM pg_catalog.dbos_audit
-                  WHERE at > ($1 ->> 'audit_after')::timestamptz AND at <= ($1 ->> 'audit_end')::timestamptz)
+        audit AS (SELECT a.* FROM jsonb_to_recordset($1 -> 'audit') AS n(at timestamptz, id int8)
+                  JOIN pg_catalog.dbos_audit a ON a.at = n.at AND a.id = n.id
+                  WHERE a.at > ($1 ->> 'audit_after')::timestamptz)
         SELECT jsonb_build_object(
             'cursors', (SELECT jsonb_agg(c) FROM (SELECT partition_id, max(position) AS position
                                                   FROM alert_feed GROUP BY 1) c),
@@ -141,6 +144,8 @@ LANGUAGE plpgsql SET search_path = public, pg_temp AS $$
 DECLARE
     began    timestamptz := clock_timestamp();
     seen_at  timestamptz;
+    open_at  timestamptz;
+    audited  jsonb;
     batch    jsonb;
     expired  int8;
     healthy  text[];
@@ -158,11 +163,16 @@ BEGIN
     IF seen_at IS NULL THEN
         RETURN;
     END IF;
-    SELECT jsonb_strip_nulls(jsonb_build_object('audit_after', seen_at, 'audit_end', provenance.alert_audit_end(seen_at),
+    IF EXISTS (SELECT 1 FROM provenance.alert_audit_backlog(seen_at)) THEN
+        -- The order matters: a transaction that is not open any more has committed its rows.
+        SELECT min(xact_start) INTO open_at FROM pg_catalog.pg_stat_activity;
+        SELECT jsonb_agg(a) INTO audited FROM provenance.alert_audit_backlog(seen_at) a;
+    END IF;
+    SELECT jsonb_strip_nulls(jsonb_build_object('audit_after', seen_at, 'audit', audited,
                'ranges', jsonb_agg(jsonb_build_object('partition_id', partition_id, 'after', after, 'size', least(unseen, 10000))))),
            coalesce(sum(missed), 0)
         INTO batch, expired FROM provenance.alert_backlog();
-    IF NOT batch ?| ARRAY['ranges', 'audit_end'] THEN
+    IF NOT batch ?| ARRAY['ranges', 'audit'] THEN
         RETURN;
     END IF;
     -- A rule that has failed runs alone for a minute. If the shared run fails, all do.
@@ -194,9 +204,16 @@ BEGIN
     INSERT INTO provenance.alert_cursor
         SELECT 0, c.partition_id, c.position FROM jsonb_to_recordset(shared -> 'cursors') AS c(partition_id int4, position int8)
         ON CONFLICT (home, partition_id) DO UPDATE SET position = excluded.position;
+    IF audited IS NOT NULL THEN
+        INSERT INTO provenance.alert_audited SELECT 0, n.at, n.id FROM jsonb_to_recordset(audited) AS n(at timestamptz, id int8);
+        -- Open transactions may still add earlier rows. The minute is for the logins that nodes have queued.
+        SELECT greatest(seen_at, least(max(n.at), open_at) - interval '1 minute') INTO seen_at
+            FROM jsonb_to_recordset(audited) AS n(at timestamptz);
+        DELETE FROM provenance.alert_audited WHERE home = 0 AND at <= seen_at;
+    END IF;
     -- The pause keeps evaluations to a tenth of the time, unless one takes more than a second.
     UPDATE provenance.alert_state
-        SET audit_at = coalesce((batch ->> 'audit_end')::timestamptz, audit_at), missed = missed + expired,
+        SET audit_at = seen_at, missed = missed + expired,
             next_at = clock_timestamp() + least(greatest((clock_timestamp() - began) * 9, interval '0.5 seconds'),
                                                 interval '9 seconds')
         WHERE home = 0;

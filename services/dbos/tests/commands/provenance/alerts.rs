@@ -81,6 +81,19 @@ fn a_burst_fires_once_and_a_broken_rule_stops_no_other() {
     assert_eq!(alert(&home, "each")["fired"], 1200);
     let published = "SELECT count(*) FROM mq.publication WHERE topic = 'alerts.each'";
     assert_eq!(sql(&home, published), "count\n1200\n");
+
+    // The first row of the audit table commits after the rules have seen the second.
+    let audited = "SELECT at, id AS subject, 1 AS amount FROM audit";
+    assert_eq!(add("audited", audited).code, Some(0));
+    let url = format!("postgres://dbos@127.0.0.1:{}/dbos", home.port());
+    let mut slow = postgres::Client::connect(&url, postgres::NoTls).unwrap();
+    slow.batch_execute("BEGIN; DROP TABLE t").unwrap();
+    run(&home, "snapshot create s");
+    step("SELECT 1");
+    assert_eq!(alert(&home, "audited")["fired"], 1);
+    slow.batch_execute("COMMIT").unwrap();
+    step("SELECT 1");
+    assert_eq!(alert(&home, "audited")["fired"], 2);
 }
 
 #[test]
