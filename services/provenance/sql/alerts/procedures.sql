@@ -220,7 +220,8 @@ BEGIN
 END
 $$;
 
--- Creates a rule, or changes the settings that are not NULL. Returns false if it existed.
+-- Creates a rule, or changes the settings that are not NULL and clears its failure. Returns false if
+-- it existed.
 CREATE OR REPLACE FUNCTION provenance.add_alert(in_name text, in_query text DEFAULT NULL, in_threshold int8 DEFAULT NULL,
                                                 in_window_s int4 DEFAULT NULL, in_enabled bool DEFAULT NULL)
 RETURNS bool LANGUAGE plpgsql SET search_path = public, pg_temp AS $$
@@ -238,7 +239,7 @@ BEGIN
         SET query = coalesce(body, query), threshold = coalesce(in_threshold, threshold),
             window_s = coalesce(in_window_s, window_s), enabled = coalesce(in_enabled, enabled),
             since = CASE WHEN body <> query OR NOT enabled THEN now() ELSE since END,
-            error = CASE WHEN body IS NULL THEN error END, failed_at = CASE WHEN body IS NULL THEN failed_at END
+            error = NULL, failed_at = NULL
         WHERE home = 0 AND name = in_name;
     created := NOT FOUND;
     IF created AND body IS NULL THEN

@@ -46,6 +46,7 @@ macro_rules! cases {
 }
 
 cases! {
+    alert_failed: services::break_an_alert => [Run("dbos provenance alert list"), Run("dbos provenance alert add")];
     backup_damaged: backups::flip_a_stored_byte => [Run("dbos sql -c 'TABLE"), Run("dbos sql -c 'SELECT")];
     backup_failed: backups::fail_once => [Run("dbos backup create")];
     backup_gap: backups::lose_changes => [Run("dbos sql -c 'TABLE"), Run("dbos sql -c 'SELECT")];

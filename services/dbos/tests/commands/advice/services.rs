@@ -15,6 +15,17 @@ pub fn drop_the_queues(scene: &mut Scene) {
     scene.sql("DROP SCHEMA mq CASCADE");
 }
 
+pub fn break_an_alert(scene: &mut Scene) {
+    scene.shell(WITHOUT_WORKERS);
+    scene.sql("CREATE TABLE t (v int) WITH (dbos.provenance = 'write_data')");
+    scene.shell(
+        "dbos provenance alert add broken --query \
+         'SELECT at, kind AS subject, 1 / (position - position) AS amount FROM events'",
+    );
+    scene.sql("INSERT INTO t VALUES (0)");
+    scene.shell("dbos provenance alert run");
+}
+
 pub fn forget_a_consumer(scene: &mut Scene) {
     scene.shell("dbos cluster up --nodes 1 --partitions 1");
     scene

@@ -44,6 +44,10 @@ const CHECKS: Service = Service {
             "services/ops/cluster/src/install/0007_consumers.sql",
             include_str!("0007_consumers.sql"),
         ),
+        (
+            "services/ops/cluster/src/install/0008_alerts.sql",
+            include_str!("0008_alerts.sql"),
+        ),
     ],
     procedures: &[],
     replaceable: &[],
