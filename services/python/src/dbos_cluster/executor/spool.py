@@ -1,7 +1,8 @@
 """Carries the calls and outcomes that are too large for a message, as files of the cluster.
 
 The message then holds a reference: the file's name and its SHA-256. The message's signature
-therefore covers the file too.
+therefore covers the file too. The files are private, so the readers of a shared tree cannot see
+them.
 
 Each executor has a folder that is named after its job. The submitter removes a call's files when
 it has the outcome, and the folder at the end. A crash of the submitter and all tasks leaves the
@@ -72,7 +73,7 @@ class Spool:
 
     def _write(self, body: bytes, keep_alive: Callable[[], None]) -> bytes:
         name, digest = secrets.token_hex(16), hashlib.sha256()
-        with self._files.open(f"{self._folder}/{name}", "wb") as file:
+        with self._files.open(f"{self._folder}/{name}", "wb", source_mode=0o600) as file:
             for start in range(0, len(body), STEP_BYTES):
                 keep_alive()
                 step = body[start : start + STEP_BYTES]
