@@ -37,6 +37,20 @@ def test_all_services_follow_the_callers_transaction(cluster, name, commit):
     assert (name in [job["name"] for job in cluster.jobs.list()]) == commit
 
 
+@pytest.mark.parametrize("autocommit", [True, False])
+def test_files_need_no_search_path_and_leave_it_alone(cluster, name, autocommit):
+    cluster.connection.execute(f"CREATE SCHEMA {name}; CREATE TABLE {name}.directory ()")
+    with psycopg.connect(cluster.session.conninfo, autocommit=autocommit) as own:
+        own.execute(f"SET search_path = {name}")
+        own.commit()
+        fs = connect(own).files()
+        fs.pipe(f"/{name}/a", b"data")
+        assert fs.cat(f"/{name}/a") == b"data"
+        assert own.execute("SHOW search_path").fetchone() == (name,)
+        own.rollback()
+    assert cluster.files().exists(f"/{name}/a") == autocommit
+
+
 def test_waits_are_refused_in_a_transaction_which_then_commits(cluster, name):
     queue = cluster.queue(name).create()
     queue.send("a")

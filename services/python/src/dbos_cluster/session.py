@@ -1,6 +1,7 @@
 """One connection, which is the package's own or the caller's, and calls of procedures on it."""
 
 import os
+import threading
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -35,6 +36,8 @@ class Session:
         self._may_reconnect = self._is_owner = isinstance(target, str)
         self._open_transactions = 0
         self._pid = os.getpid()
+        # Held by a thread that has changed the search path for one statement.
+        self._path_locks: dict[int, threading.Lock] = {}
         self._connection: psycopg.Connection[Any]
         if isinstance(target, str):
             self.conninfo = target
@@ -61,6 +64,11 @@ class Session:
         elif self._connection.broken and self._may_reconnect and not self._open_transactions:
             self._reconnect()
         return self._connection
+
+    @property
+    def path_lock(self) -> threading.Lock:
+        """A forked child has its own, because no thread would release the parent's."""
+        return self._path_locks.setdefault(os.getpid(), threading.Lock())
 
     def _check_inherited(self) -> None:
         advice = "call dbos_cluster.connect() in the child"

@@ -9,7 +9,8 @@ import os
 import posixpath
 import secrets
 import stat
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from enum import IntEnum
@@ -24,6 +25,9 @@ LINKS_MAX = 40
 
 _ENTRIES = """SELECT name, kind, file_id, size, block_size, mode, created_at, modified_at
     FROM directory WHERE home = $1 AND user_name = $2 AND parent = $3"""
+_FINDS_PUBLIC = """SELECT to_regclass('directory') IS NOT DISTINCT FROM to_regclass('public.directory')
+    AND to_regclass('fs_user') IS NOT DISTINCT FROM to_regclass('public.fs_user')"""
+_SET_PATH = "SELECT set_config('search_path', $1, true)"
 
 
 class Kind(IntEnum):
@@ -62,33 +66,53 @@ class Tree:
     def __init__(self, session: Session, user: str | None) -> None:
         """Opens a user's tree. The default user is that of `dbos fs`, and is created if needed."""
         self.session = session
+        self._finds_public: bool = session.value(_FINDS_PUBLIC)
         own = session.value(
             "SELECT CASE WHEN to_regclass('fs.access') IS NULL THEN 'dbos' "
             "ELSE current_user::text END"
         )
         self.user: str = user or own
         query = "SELECT home, block_size FROM fs_user WHERE user_name = $1"
-        rows = session.rows(query, self.user)
+        rows = self._rows(query, self.user)
         # A rollback may undo the creation of the user, so such a tree must not be cached.
         self.is_committed = not session.in_transaction
         if not rows and self.user == own:
-            session.call("dbfs_create_user", own, secrets.randbits(62), BLOCK_SIZE_DEFAULT)
-            rows = session.rows(query, self.user)
+            with self._in_public():
+                session.call("dbfs_create_user", own, secrets.randbits(62), BLOCK_SIZE_DEFAULT)
+            rows = self._rows(query, self.user)
         if not rows:
             raise OSError(errno.ENOENT, "No such user of the file system", self.user)
         self.home: int = rows[0]["home"]
         self.block_size: int = rows[0]["block_size"]
 
+    @contextmanager
+    def _in_public(self) -> Iterator[None]:
+        """The procedures find their tables through the search path, which may lack `public`."""
+        if self._finds_public:
+            yield
+            return
+        with self.session.path_lock:
+            # Without autocommit, this begins the caller's transaction, so the block cannot commit.
+            before = self.session.value("SELECT current_setting('search_path')")
+            with self.session.transaction():
+                self.session.value(_SET_PATH, "public")
+                yield
+                self.session.value(_SET_PATH, before)
+
+    def _rows(self, query: str, *values: object) -> list[Row]:
+        with self._in_public():
+            return self.session.rows(query, *values)
+
     def rows(self, query: str, *values: object) -> list[Row]:
         """Runs a query whose first two parameters are the home and the user."""
-        return self.session.rows(query, self.home, self.user, *values)
+        return self._rows(query, self.home, self.user, *values)
 
     def call(self, procedure: str, path: str, *values: object) -> Any:
         """Calls a procedure on an existing entry."""
         return self._call(procedure, path, *paths.split(path), *values)
 
     def _call(self, procedure: str, subject: str, *values: object) -> Any:
-        with paths.os_errors(subject):
+        with paths.os_errors(subject), self._in_public():
             return self.session.call(procedure, self.home, self.user, *values)
 
     def lookup(self, path: str) -> Entry | None:
@@ -103,7 +127,7 @@ class Tree:
 
     def link_target(self, link: Entry) -> str:
         query = "SELECT data FROM localized_file WHERE home = $1 AND file_id = $2 ORDER BY block_no"
-        blocks = self.session.rows(query, self.home, link.file_id)
+        blocks = self._rows(query, self.home, link.file_id)
         return os.fsdecode(b"".join(block["data"] for block in blocks))
 
     def resolve(self, path: str, *, follow: bool = True) -> tuple[str, Entry | None]:
@@ -189,7 +213,7 @@ class Tree:
         """Frees files that a deletion has only detached, such as sparse ones."""
         if self.session.in_transaction or not self.rows(f"{_ENTRIES} LIMIT 1", "~"):
             return
-        while rows := self.session.call_rows("fs.collect", self.home, self.user):
+        while rows := self.rows("SELECT * FROM fs.collect($1, $2)"):
             for row in rows:
                 if row["is_large"]:
                     self._empty(row["inode"], subject)
