@@ -84,6 +84,15 @@ def test_a_child_and_a_copy_keep_the_role_and_the_branch(cluster, name):
     branch.drop()
 
 
+def test_a_copy_of_the_callers_connection_keeps_the_settings_that_policies_read(cluster, name):
+    with psycopg.connect(cluster.session.conninfo, autocommit=True) as own:
+        own.execute(f"CREATE TABLE {name} (shop text)")
+        own.execute(f"CREATE POLICY p ON {name} USING (shop = current_setting('app.shop', true))")
+        own.execute("SET app.shop = 7")
+        copy = pickle.loads(pickle.dumps(connect(own)))
+        assert copy.session.value("SELECT current_setting('app.shop', true)") == "7"
+
+
 def test_every_new_connection_keeps_the_settings(cluster):
     names = ["search_path", "dbos.purpose", "app.tenant", "app.user", "lock_timeout"]
     query = "SELECT ARRAY(SELECT current_setting(name) FROM unnest($1::text[]) name)"

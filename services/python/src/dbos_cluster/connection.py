@@ -22,15 +22,28 @@ SETTINGS = """
 ROLE = "SELECT nullif(current_user::text, session_user::text)"
 # pg_settings omits settings such as app.tenant, so their names come from the statements.
 CUSTOM_NAME = re.compile(r"(?:\bset\s+(?:session\s+)?|')((?!dbos\.)\w+(?:\.\w+)+)", re.IGNORECASE)
+# The statements on a caller's connection are unknown. These are the definitions that read settings.
+DEFINITIONS = """
+    SELECT source FROM (
+        SELECT concat(qual, with_check) AS source FROM pg_catalog.pg_policies
+        UNION ALL SELECT prosrc FROM pg_catalog.pg_proc
+        UNION ALL SELECT definition FROM pg_catalog.pg_views
+        UNION ALL SELECT pg_catalog.pg_get_expr(adbin, adrelid) FROM pg_catalog.pg_attrdef) s
+    WHERE source ILIKE '%current_setting%'
+"""
 
 _open: "weakref.WeakSet[OwnConnection]" = weakref.WeakSet()
 
 
 def settings_of(connection: psycopg.Connection[Any]) -> dict[str, str]:
     """The session's settings. The role is the last, because it may lack the right to the others."""
-    names = list(connection.custom_names) if isinstance(connection, OwnConnection) else []
     with psycopg.RawCursor(connection, row_factory=tuple_row) as cursor:
-        rows = cursor.execute(SETTINGS, [names]).fetchall()
+        if isinstance(connection, OwnConnection):
+            names = connection.custom_names
+        else:
+            sources = [source for (source,) in cursor.execute(DEFINITIONS)]
+            names = set(CUSTOM_NAME.findall(" ".join(sources)))
+        rows = cursor.execute(SETTINGS, [list(names)]).fetchall()
         rows += [("role", role) for (role,) in cursor.execute(ROLE)]
     return {name: value for name, value in rows if value is not None}
 
