@@ -86,12 +86,14 @@ fn a_burst_fires_once_and_a_broken_rule_stops_no_other() {
     let audited = "SELECT at, id AS subject, 1 AS amount FROM audit";
     assert_eq!(add("audited", audited).code, Some(0));
     let url = format!("postgres://dbos@127.0.0.1:{}/dbos", home.port());
-    let mut slow = postgres::Client::connect(&url, postgres::NoTls).unwrap();
-    slow.batch_execute("BEGIN; DROP TABLE t").unwrap();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let slow = runtime.block_on(testkit::sql::connect(&url));
+    let in_slow = |sql| runtime.block_on(slow.batch_execute(sql)).unwrap();
+    in_slow("BEGIN; DROP TABLE t");
     run(&home, "snapshot create s");
     step("SELECT 1");
     assert_eq!(alert(&home, "audited")["fired"], 1);
-    slow.batch_execute("COMMIT").unwrap();
+    in_slow("COMMIT");
     step("SELECT 1");
     assert_eq!(alert(&home, "audited")["fired"], 2);
 }
