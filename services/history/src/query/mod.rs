@@ -16,6 +16,7 @@ mod session;
 mod settings;
 mod snapshot;
 mod statement;
+mod textual;
 mod values;
 
 pub use parameters::Parameter;

@@ -16,8 +16,8 @@ use datafusion::logical_expr::{
 };
 
 use super::pattern;
-use crate::error::{SqlError, external};
-use crate::query::values::{DAY_MICROS, NUMERIC, exact_decimals};
+use crate::error::{SqlError, SqlState, external};
+use crate::query::values::{Column, DAY_MICROS, NUMERIC, exact_decimals};
 use crate::zone::{Zone, offset_in_arrow};
 
 const LENGTH: DataType = DataType::Decimal128(38, 0);
@@ -36,6 +36,10 @@ pub enum Kind {
     Pattern,
     /// Returns its argument, unless Arrow has outdated rules for that time in its zone.
     CheckZone,
+    /// The kernel's text of a value.
+    Print,
+    /// Returns its argument, a divisor, unless it is zero.
+    CheckDivisor,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -52,6 +56,7 @@ impl Kind {
         let result = match self {
             Self::Numeric => NUMERIC,
             Self::Length => LENGTH,
+            Self::Print => DataType::Utf8,
             _ => data_type.clone(),
         };
         let function = Function {
@@ -75,6 +80,8 @@ impl ScalarUDFImpl for Function {
             Kind::Length => "interval_length",
             Kind::Pattern => "strftime_pattern",
             Kind::CheckZone => "check_time_zone",
+            Kind::Print => "print",
+            Kind::CheckDivisor => "check_divisor",
         }
     }
 
@@ -121,6 +128,8 @@ impl ScalarUDFImpl for Function {
                 Arc::new(patterns.collect::<Result<StringArray>>()?)
             }
             Kind::CheckZone => check_zone(first).map(|()| first.clone())?,
+            Kind::Print => print(first).map_err(external)?,
+            Kind::CheckDivisor => check_divisor(first).map(|()| first.clone())?,
         };
         if values
             .iter()
@@ -131,6 +140,22 @@ impl ScalarUDFImpl for Function {
         }
         Ok(ColumnarValue::Array(result))
     }
+}
+
+fn print(values: &ArrayRef) -> anyhow::Result<ArrayRef> {
+    let column = Column::new(values)?;
+    let texts = (0..values.len()).map(|row| column.text(row));
+    Ok(Arc::new(texts.collect::<anyhow::Result<StringArray>>()?))
+}
+
+fn check_divisor(divisors: &ArrayRef) -> Result<()> {
+    let divisors = cast(divisors, &DataType::Float64)?;
+    let mut divisors = divisors.as_primitive::<Float64Type>().iter();
+    if divisors.any(|divisor| divisor == Some(0.0)) {
+        let error = SqlError::new(SqlState::DIVISION_BY_ZERO, "division by zero");
+        return Err(external(error));
+    }
+    Ok(())
 }
 
 fn check_zone(times: &ArrayRef) -> Result<()> {

@@ -6,6 +6,8 @@ mod functions;
 mod intervals;
 mod numbers;
 mod pattern;
+mod printing;
+mod textual;
 
 use datafusion::arrow::datatypes::{DECIMAL256_MAX_PRECISION, DataType};
 use datafusion::common::DFSchema;
@@ -37,6 +39,7 @@ pub fn correct_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
 fn correct_node(mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let schema = merge_schema(&node.inputs());
     intervals::check_node(&node, &schema)?;
+    textual::check_node(&node, &schema)?;
     if let LogicalPlan::Sort(sort) = &mut node {
         for key in &mut sort.expr {
             intervals::measure(vec![&mut key.expr], &schema);
@@ -47,7 +50,10 @@ fn correct_node(mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         let name = names.save(&expr);
         let corrected = expr.transform_up(|mut part| {
             intervals::check_expression(&part, &schema)?;
+            textual::check_expression(&part, &schema)?;
             let is_changed = intervals::measure(intervals::compared(&mut part), &schema)
+                || textual::respell(&mut part, &schema)?
+                || printing::print(&mut part, &schema)
                 || numbers::widen(&mut part, &schema);
             Ok(Transformed::new_transformed(part, is_changed))
         })?;

@@ -6,6 +6,7 @@ use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, Operator, cast};
 
+use super::functions::Kind;
 use super::{aggregate_mut, type_of};
 
 /// DataFusion adds four, so a quotient has at least 20 decimal places.
@@ -21,6 +22,12 @@ pub fn widen(expr: &mut Expr, schema: &DFSchema) -> bool {
         }
         let left = type_of(&binary.left, schema);
         let right = type_of(&binary.right, schema);
+        // DataFusion would return an infinity.
+        if right.is_floating() || left.is_floating() && right.is_numeric() {
+            let divisor = vec![std::mem::take(&mut *binary.right)];
+            *binary.right = Kind::CheckDivisor.call(right, divisor);
+            return true;
+        }
         let is_exact = |own: &DataType| own.is_decimal() || own.is_integer();
         let is_numeric =
             left.is_decimal() && is_exact(&right) || is_exact(&left) && right.is_decimal();
@@ -40,7 +47,7 @@ pub fn widen(expr: &mut Expr, schema: &DFSchema) -> bool {
         ("sum" | "avg", DataType::Duration(TimeUnit::Nanosecond)) => {
             Some(DataType::Duration(TimeUnit::Microsecond))
         }
-        ("avg", own) if own.is_decimal() => Some(dividend(&own)),
+        ("avg", own) if own.is_decimal() || own.is_integer() => Some(dividend(&own)),
         _ => None,
     };
     cast_in_place(value, wider)

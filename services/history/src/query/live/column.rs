@@ -16,12 +16,13 @@ use datafusion::arrow::datatypes::{self as arrow, DataType, Field, IntervalMonth
 use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 
+use crate::error::SqlError;
+use crate::query::textual;
 use crate::query::values::{
     DAY_MICROS, EPOCH_DAYS, EPOCH_MICROS, NUMERIC, arrow_type, cast, exact_decimals,
 };
 
-/// From 0001-01-01 to 9999-12-31, in days since 1970. Arrow has no infinite times, so the two ends
-/// stand for them.
+/// From 0001-01-01 to 9999-12-31, in days since 1970.
 const DAYS: RangeInclusive<i32> = -719_162..=2_932_896;
 
 #[derive(Clone, Debug)]
@@ -51,16 +52,13 @@ impl LiveColumn {
     pub fn new(row: &Row) -> Result<Self> {
         let name: &str = row.try_get("name")?;
         let ty = Type::from_oid(row.try_get("type")?).unwrap_or(Type::UNKNOWN);
-        let data_type = match ty {
-            Type::NUMERIC => decimal(row.try_get("modifier")?),
-            _ => arrow_type(&ty),
+        let field = match arrow_type(&ty) {
+            _ if ty == Type::NUMERIC => Field::new(name, decimal(row.try_get("modifier")?), true),
+            DataType::Utf8 => textual::field(name, &ty, row.try_get("labels")?),
+            data_type => Field::new(name, data_type, true),
         };
         let sql = postgres_protocol::escape::escape_identifier(name);
-        Ok(Self {
-            field: Field::new(name, data_type, true),
-            ty,
-            sql,
-        })
+        Ok(Self { field, ty, sql })
     }
 
     /// The item of a select list whose values [`Self::decode`] reads.
@@ -125,28 +123,23 @@ fn fixed<T: ArrowPrimitiveType>(
     Ok(Arc::new(array.with_data_type(data_type.clone())))
 }
 
+/// The infinities are beyond these days too.
 fn checked_day(days: i64) -> Result<i32> {
     let day = i32::try_from(days).ok().filter(|day| DAYS.contains(day));
-    day.context("a year is not from 1 to 9999")
+    let refusal = || {
+        SqlError::unsupported("a time is infinite, or its year is not from 1 to 9999")
+            .hint("leave the column out, or replace such values in a view of the kernel")
+    };
+    Ok(day.ok_or_else(refusal)?)
 }
 
 fn date(mut bytes: &[u8]) -> Result<i32> {
-    match bytes.try_get_i32()? {
-        i32::MIN => Ok(*DAYS.start()),
-        i32::MAX => Ok(*DAYS.end()),
-        days => checked_day(i64::from(days) + i64::from(EPOCH_DAYS)),
-    }
+    checked_day(i64::from(bytes.try_get_i32()?) + i64::from(EPOCH_DAYS))
 }
 
 fn timestamp(mut bytes: &[u8]) -> Result<i64> {
-    match bytes.try_get_i64()? {
-        i64::MIN => Ok(i64::from(*DAYS.start()) * DAY_MICROS),
-        i64::MAX => Ok(i64::from(*DAYS.end()) * DAY_MICROS),
-        micros => {
-            let micros = micros.saturating_add(EPOCH_MICROS);
-            checked_day(micros.div_euclid(DAY_MICROS)).map(|_| micros)
-        }
-    }
+    let micros = bytes.try_get_i64()?.saturating_add(EPOCH_MICROS);
+    checked_day(micros.div_euclid(DAY_MICROS)).map(|_| micros)
 }
 
 fn time(mut bytes: &[u8]) -> Result<i64> {

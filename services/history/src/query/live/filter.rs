@@ -1,7 +1,7 @@
 //! Translates the filters that mean the same in the kernel as in DataFusion.
 //!
-//! Floating-point numbers differ in NaN and negative zero, and `numeric` in NaN. Enums and other
-//! types that DataFusion sees as text have another order. DataFusion filters those itself.
+//! Floating-point numbers differ in NaN and negative zero, and `numeric` in NaN. DataFusion
+//! filters those itself, and the enums.
 
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use postgres_protocol::escape::escape_literal;
@@ -60,9 +60,9 @@ fn literal(expr: &Expr, column: &LiveColumn) -> Option<String> {
         Type::UUID => text
             .parse()
             .is_ok_and(|id: uuid::Uuid| id.to_string() == text),
-        // The years 1 and 9999 also stand for the infinities.
+        // Arrow writes the years before 1 and after 9999 differently.
         Type::DATE | Type::TIMESTAMP | Type::TIMESTAMPTZ => {
-            ("0002".."9999").contains(&text.as_str())
+            ("0001".."9999-13").contains(&text.as_str())
         }
         _ => false,
     };

@@ -9,7 +9,9 @@ WITH RECURSIVE domains AS (
 SELECT a.attname::text AS name,
        coalesce(d.base, a.atttypid) AS type,
        coalesce(d.modifier, a.atttypmod) AS modifier,
-       pg_catalog.array_position(k.conkey, a.attnum) AS key_position
+       pg_catalog.array_position(k.conkey, a.attnum) AS key_position,
+       (SELECT pg_catalog.json_agg(e.enumlabel::text)::text FROM pg_catalog.pg_enum e
+        WHERE e.enumtypid = coalesce(d.base, a.atttypid)) AS labels
 FROM pg_catalog.pg_class c
 JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid

@@ -1,6 +1,6 @@
 //! Where DataFusion differs, an expression gives the kernel's result or fails.
 
-use super::{assert_contains, csv};
+use super::{assert_contains, csv, with_tables};
 use crate::fixture::Fixture;
 
 #[test]
@@ -31,6 +31,9 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
         "SELECT id FROM big WHERE span > interval '1 day' OR span BETWEEN '22 hours' AND '23 hours' ORDER BY id",
         "SELECT a.id FROM big a JOIN big b ON a.span = b.span AND a.id < b.id",
         "SELECT id FROM t WHERE at - '2026-02-01 00:00+00'::timestamptz > interval '3 days'",
+        "SELECT round(avg(n), 0) AS a FROM big",
+        "SELECT at::text AS a, 'at ' || at AS b, concat(id > 1, f * 2) AS c, (f * 2)::text AS d FROM t ORDER BY id",
+        "SELECT span::text AS a FROM big ORDER BY id",
     ] {
         let expected = fixture.home.dbos(&["sql", "--csv", "--exact", "-c", sql]);
         assert_eq!(csv(&fixture, sql), expected, "{sql}");
@@ -43,6 +46,7 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
             "SELECT '2027-01-15 12:00'::timestamp AT TIME ZONE 'America/Vancouver'",
             "outdated",
         ),
+        ("SELECT f / 0 FROM t", "22012"),
         ("SELECT id * id FROM t", "22003"),
         ("SELECT third FROM big", "more than 10 decimal places"),
         ("SELECT '0.12345678901'::numeric", "22003"),
@@ -56,6 +60,50 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
             "SELECT at AT TIME ZONE 'America/Vancouver' FROM t",
             "outdated",
         ),
+    ] {
+        assert_contains(&fixture.refused(&["sql", "-c", sql]), cause);
+    }
+}
+
+#[test]
+fn types_that_are_held_as_text_agree_with_the_kernel_or_fail() {
+    let fixture = with_tables();
+    fixture.kernel(
+        "ALTER TABLE sample ADD code char(4) DEFAULT 'ab', ADD bits bit(3) DEFAULT B'101'",
+    );
+    let script = [
+        "SELECT id FROM sample WHERE mood IN ('sad', 'happy') AND mood <> 'happy'",
+        "SELECT mood, count(*) AS n FROM sample GROUP BY mood ORDER BY mood::text",
+        "SELECT count(DISTINCT mood) AS a, count(doc) AS b, max(mood::text) AS c FROM sample",
+        "SELECT a.id FROM sample a JOIN sample b USING (mood) ORDER BY 1",
+        "SELECT id, coalesce(mood, 'sad') AS m, CASE mood WHEN 'sad' THEN 1 END AS c FROM sample ORDER BY id",
+        "SELECT m FROM (SELECT mood::text AS m FROM sample GROUP BY 1) s WHERE m < 'x' ORDER BY m",
+        "SELECT count(*) AS n FROM (SELECT mood FROM sample UNION SELECT mood FROM sample) s",
+        "SELECT id FROM sample WHERE tag = 'A0EEBC999C0B4EF8BB6D6BB9BD380A11' OR id < 0",
+        "SELECT tag FROM sample GROUP BY tag ORDER BY tag",
+        "SELECT count(*) AS n FROM sample WHERE code = 'ab '",
+        "SELECT doc->'a' AS a, doc->'a'->'b'->>'0' AS b, (doc->'a'->'b'->0)::int AS c FROM sample WHERE id = 1",
+    ]
+    .join(";");
+    assert_eq!(csv(&fixture, &script), fixture.kernel(&script));
+    for (sql, cause) in [
+        ("SELECT id FROM sample ORDER BY mood", "0A000"),
+        ("SELECT id FROM sample WHERE mood < 'happy'", "0A000"),
+        ("SELECT max(mood) FROM sample", "0A000"),
+        ("SELECT rank() OVER (ORDER BY list) FROM sample", "0A000"),
+        (
+            "SELECT * FROM (SELECT coalesce(mood, 'sad') AS m FROM sample) s ORDER BY m",
+            "0A000",
+        ),
+        (
+            "SELECT 'sad' UNION ALL SELECT mood FROM sample ORDER BY 1",
+            "0A000",
+        ),
+        ("SELECT id FROM sample WHERE list = '{1, 2}'", "0A000"),
+        ("SELECT doc || doc FROM sample", "0A000"),
+        ("SELECT id FROM sample WHERE doc->'a' > '9'", "0A000"),
+        ("SELECT bits::int FROM sample", "0A000"),
+        ("SELECT id FROM sample WHERE mood = 'sda'", "22P02"),
     ] {
         assert_contains(&fixture.refused(&["sql", "-c", sql]), cause);
     }

@@ -54,15 +54,15 @@ fn live_tables_give_the_results_of_the_kernel() {
     assert_contains(&tables, "history,events,archive");
 
     let ends = "SELECT born, wall FROM sample WHERE id = 1";
-    fixture.kernel("UPDATE sample SET born = 'infinity', wall = '9999-12-31 23:59:59.5'");
+    fixture.kernel("UPDATE sample SET born = '9999-12-31', wall = '9999-12-31 23:59:59.5'");
     assert_contains(&csv(&fixture, ends), "9999-12-31,9999-12-31 23:59:59.5");
     fixture.kernel("UPDATE sample SET born = '0001-12-31 BC'");
     assert_contains(&fixture.refused(&["sql", "-c", ends]), "column \"born\"");
 
     fixture.kernel("UPDATE sample SET price = 'NaN', at = '-infinity'");
     assert_contains(
-        &csv(&fixture, "SELECT at FROM sample"),
-        "0001-01-01 00:00:00+00",
+        &fixture.refused(&["sql", "-c", "SELECT at FROM sample"]),
+        "infinite",
     );
     assert_contains(
         &fixture.refused(&["sql", "-c", "SELECT price FROM sample"]),
