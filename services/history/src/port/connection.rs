@@ -193,9 +193,18 @@ impl<'a> Connection<'a> {
                     .retain(|own, _| name.as_ref().is_some_and(|name| name != own));
                 ("DEALLOCATE", self.status)
             }
-            Statement::Begin => ("BEGIN", TransactionStatus::Transaction),
-            Statement::Commit => ("COMMIT", TransactionStatus::Idle),
-            Statement::Rollback => ("ROLLBACK", TransactionStatus::Idle),
+            Statement::Begin => {
+                self.session.begin();
+                ("BEGIN", TransactionStatus::Transaction)
+            }
+            Statement::Commit => {
+                self.session.commit();
+                ("COMMIT", TransactionStatus::Idle)
+            }
+            Statement::Rollback => {
+                self.free_session().rollback().await?;
+                ("ROLLBACK", TransactionStatus::Idle)
+            }
         };
         self.status = status;
         self.complete(tag).map(|()| None)

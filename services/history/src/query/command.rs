@@ -78,10 +78,17 @@ async fn execute(session: &mut Session, statement: &Statement, format: Format) -
     match statement {
         Statement::Query(query) => print(session, query, format).await,
         Statement::Set { name, value } => session.set(name, value.as_deref()).await,
-        // Each query has its own snapshot, and a script prepares nothing.
-        Statement::Begin | Statement::Commit | Statement::Rollback | Statement::Deallocate(_) => {
+        Statement::Begin => {
+            session.begin();
             Ok(())
         }
+        Statement::Commit => {
+            session.commit();
+            Ok(())
+        }
+        Statement::Rollback => session.rollback().await,
+        // A script prepares nothing.
+        Statement::Deallocate(_) => Ok(()),
     }
 }
 

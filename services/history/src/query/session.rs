@@ -61,6 +61,10 @@ pub struct Session {
     snapshot: Option<Arc<Snapshot>>,
     /// The settings from the start of the session, by their names in lower case.
     defaults: HashMap<String, String>,
+    /// The values that `SET` has given, by the same names.
+    assigned: HashMap<String, String>,
+    /// `assigned` at the start of the client's transaction.
+    at_begin: Option<HashMap<String, String>>,
 }
 
 impl Session {
@@ -71,6 +75,8 @@ impl Session {
             memory,
             snapshot: None,
             defaults: HashMap::new(),
+            assigned: HashMap::new(),
+            at_begin: None,
         }
     }
 
@@ -88,7 +94,35 @@ impl Session {
         // The end of the last query's transaction would undo the change.
         self.finish().await?;
         let default = self.defaults.get(&name.to_lowercase()).map(String::as_str);
-        settings::set(&self.kernel, name, value.or(default)).await
+        settings::set(&self.kernel, name, value.or(default)).await?;
+        match value {
+            Some(value) => self.assigned.insert(name.to_lowercase(), value.to_owned()),
+            None => self.assigned.remove(&name.to_lowercase()),
+        };
+        Ok(())
+    }
+
+    /// Each query has its own snapshot, so a client's transaction covers only the settings.
+    pub fn begin(&mut self) {
+        self.at_begin.get_or_insert_with(|| self.assigned.clone());
+    }
+
+    pub fn commit(&mut self) {
+        self.at_begin = None;
+    }
+
+    pub async fn rollback(&mut self) -> Result<()> {
+        let Some(before) = self.at_begin.take() else {
+            return Ok(());
+        };
+        let names = Vec::from_iter(before.keys().chain(self.assigned.keys()).cloned());
+        for name in names {
+            let value = before.get(&name);
+            if value != self.assigned.get(&name) {
+                self.set(&name, value.map(String::as_str)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Infers the type of each parameter that is `unknown` in `declared`, or missing there. The

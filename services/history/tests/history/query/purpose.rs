@@ -29,8 +29,10 @@ async fn a_purpose_withholds_the_values_of_those_who_opted_out() {
     for (change, expected) in [
         ("SET dbos.purpose = ''", "100"),
         ("RESET dbos.purpose", "99"),
+        ("BEGIN; SET dbos.purpose = ''; ROLLBACK", "99"),
+        ("BEGIN; SET dbos.purpose = ''; COMMIT; ROLLBACK", "100"),
     ] {
-        client.execute(change, &[]).await.unwrap();
+        client.batch_execute(change).await.unwrap();
         assert_eq!(query(&client, MAILS).await, expected);
     }
 }
