@@ -86,6 +86,8 @@ struct Rights {
     starts: BTreeMap<i64, Option<Start>>,
     /// For each table that the caller may read, its oid. None if row-level security applies.
     readable: BTreeMap<String, Option<i64>>,
+    /// The scheduler's tables with policies that the archive cannot apply.
+    with_own_policies: Vec<String>,
     /// The roles whose privileges the caller has, by the time since which it has had them.
     roles: BTreeMap<Option<i64>, Vec<String>>,
 }
@@ -116,6 +118,8 @@ impl Rights {
             let start = at.map(|at| Start { at, transaction_id });
             rights.starts.insert(row.try_get(0)?, start);
         }
+        let rows = caller.query(sql!("archive/own_policies"), &[]).await?;
+        rights.with_own_policies = column(&rows, 0)?;
         Ok(rights)
     }
 
@@ -147,6 +151,11 @@ impl Rights {
             let denied = SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message);
             bail!(denied.hint(format!("it needs the privilege SELECT on {live}")));
         };
+        if self.with_own_policies.iter().any(|name| name == live) {
+            let message = format!("history.{} cannot apply the policies of {live}", table.name());
+            let denied = SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message);
+            bail!(denied.hint("ask as a role that bypasses row-level security"));
+        }
         if let Some(oid) = unrestricted {
             let start = self.starts.get(oid);
             return Ok(start.map_or(lit(false), |start| expired_after(start.map(|own| own.at))));
