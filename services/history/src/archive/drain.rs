@@ -1,6 +1,6 @@
 //! Copies the change feed into the archive.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::task::block_in_place;
 use super::append::append;
 use super::columns::{Text, keep, numbers, raw_bytes, schema};
 use super::directory::{Cursor, Manifest};
-use super::fetch::to_batch;
+use super::fetch::{column, to_batch};
 use super::segment::{FEED, RAW_BYTES_FULL};
 use super::setup::{Admin, is_on, not_ready};
 use crate::error::SqlState;
@@ -84,6 +84,7 @@ async fn read(
     goals: &BTreeMap<i32, i64>,
 ) -> Result<RecordBatch> {
     let (mut pages, mut bytes, mut limit) = (Vec::new(), 0, PAGE_EVENTS_FIRST);
+    let tables = in_time(own_tables(admin)).await?;
     while let Some(&id) = pending(manifest, goals)
         .first()
         .filter(|_| bytes < RAW_BYTES_FULL)
@@ -95,14 +96,20 @@ async fn read(
         manifest.cursors.insert(id, Cursor { position, at });
         bytes += raw_bytes(&page);
         let database = Text::of(&page, "database_name");
+        let oids = numbers(&page, "table_oid");
+        // An event has the name that its database had then.
         let is_ours = |row| {
-            database
-                .get(row)
-                .is_none_or(|name| name == admin.session.database)
+            let name = database.get(row);
+            name.is_none_or(|name| name == admin.session.database) || tables.contains(&oids[row])
         };
         pages.push(keep(&page, is_ours)?);
     }
     Ok(concat_batches(&schema(FEED), &pages)?)
+}
+
+async fn own_tables(admin: &Admin) -> Result<BTreeSet<i64>> {
+    let rows = admin.sql().query(sql!("archive/tables"), &[]).await?;
+    Ok(BTreeSet::from_iter(column::<i64>(&rows, 0)?))
 }
 
 /// Reads at most `limit` events, and adapts that number to their size.

@@ -247,3 +247,21 @@ fn serve_keeps_draining_after_the_node_restarts() {
     fixture.kernel(INSERT);
     wait_until("the later events", || status(fixture)["events"] == 100);
 }
+
+#[test]
+fn a_renamed_database_keeps_its_waiting_events() {
+    let fixture = &start();
+    let url = |name: &str| format!("postgres://dbos@127.0.0.1:{}/{name}", fixture.home.port());
+    let (old, new) = (url("old"), url("new"));
+    let directory = fixture.home.path().join("renamed");
+    let directory = directory.to_str().unwrap();
+    fixture.kernel("CREATE DATABASE old");
+    fixture.history(&["drain", "--target", &old, "--directory", directory]);
+    let write = "CREATE TABLE u (id int) WITH (dbos.provenance = 'write_data'); INSERT INTO u VALUES (1)";
+    fixture.home.dbos(&["sql", "--target", &old, "-c", write]);
+    fixture.kernel("ALTER DATABASE old RENAME TO new");
+    fixture.history(&["drain", "--target", &new]);
+    let tables = "SELECT table_name FROM history.events";
+    let archived = fixture.history(&["sql", "--csv", "--target", &new, "-c", tables]);
+    assert_eq!(archived, "table_name\npublic.u\n");
+}
