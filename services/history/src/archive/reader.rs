@@ -152,7 +152,10 @@ impl Rights {
             bail!(denied.hint(format!("it needs the privilege SELECT on {live}")));
         };
         if self.with_own_policies.iter().any(|name| name == live) {
-            let message = format!("history.{} cannot apply the policies of {live}", table.name());
+            let message = format!(
+                "history.{} cannot apply the policies of {live}",
+                table.name()
+            );
             let denied = SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message);
             bail!(denied.hint("ask as a role that bypasses row-level security"));
         }

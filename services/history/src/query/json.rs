@@ -29,7 +29,10 @@ impl ExprPlanner for JsonOperators {
             BinaryOperator::LongArrow => ("json_extract_path_text", true),
             _ => return Ok(PlannerResult::Original(expr)),
         };
-        let is_index = expr.right.get_type(schema).is_ok_and(|own| own.is_integer());
+        let is_index = expr
+            .right
+            .get_type(schema)
+            .is_ok_and(|own| own.is_integer());
         let result = if as_text { DataType::Utf8 } else { OPAQUE };
         let own_result = result.clone();
         let body = Arc::new(move |arguments: &[ColumnarValue]| {
@@ -47,7 +50,11 @@ impl ExprPlanner for JsonOperators {
     }
 }
 
-fn extract_all(arguments: &[ColumnarValue], is_index: bool, as_text: bool) -> Result<ColumnarValue> {
+fn extract_all(
+    arguments: &[ColumnarValue],
+    is_index: bool,
+    as_text: bool,
+) -> Result<ColumnarValue> {
     let arrays = ColumnarValue::values_to_arrays(arguments)?;
     let pairs = arrays[0]
         .as_string::<i32>()
@@ -69,9 +76,16 @@ fn extract_all(arguments: &[ColumnarValue], is_index: bool, as_text: bool) -> Re
 }
 
 /// Numbers keep all their digits. A negative index counts from the end of an array.
-fn extract(document: &str, key: &str, is_index: bool, as_text: bool) -> serde_json::Result<Option<String>> {
+fn extract(
+    document: &str,
+    key: &str,
+    is_index: bool,
+    as_text: bool,
+) -> serde_json::Result<Option<String>> {
     let found = match document.trim_start().chars().next() {
-        Some('{') if !is_index => serde_json::from_str::<HashMap<String, &RawValue>>(document)?.remove(key),
+        Some('{') if !is_index => {
+            serde_json::from_str::<HashMap<String, &RawValue>>(document)?.remove(key)
+        }
         Some('[') if is_index => {
             let mut items = serde_json::from_str::<Vec<&RawValue>>(document)?.into_iter();
             key.parse().ok().and_then(|index: isize| match index {

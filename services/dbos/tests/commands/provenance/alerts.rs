@@ -75,7 +75,8 @@ fn a_burst_fires_once_and_a_broken_rule_stops_no_other() {
     assert_eq!(step("SELECT 1")["fired"], 0);
     assert_eq!(alert(&home, "all")["fired"], 1);
 
-    let each = "SELECT at, key::text AS subject, 1 AS amount FROM events WHERE table_name = 'public.t'";
+    let each =
+        "SELECT at, key::text AS subject, 1 AS amount FROM events WHERE table_name = 'public.t'";
     assert_eq!(add("each", each).code, Some(0));
     step("INSERT INTO t SELECT generate_series(1, 1200)");
     assert_eq!(alert(&home, "each")["fired"], 1200);

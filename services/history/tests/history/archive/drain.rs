@@ -257,7 +257,8 @@ fn a_renamed_database_keeps_its_waiting_events() {
     let directory = directory.to_str().unwrap();
     fixture.kernel("CREATE DATABASE old");
     fixture.history(&["drain", "--target", &old, "--directory", directory]);
-    let write = "CREATE TABLE u (id int) WITH (dbos.provenance = 'write_data'); INSERT INTO u VALUES (1)";
+    let write =
+        "CREATE TABLE u (id int) WITH (dbos.provenance = 'write_data'); INSERT INTO u VALUES (1)";
     fixture.home.dbos(&["sql", "--target", &old, "-c", write]);
     fixture.kernel("ALTER DATABASE old RENAME TO new");
     fixture.history(&["drain", "--target", &new]);

@@ -118,7 +118,8 @@ fn an_expired_job_is_archived_with_its_readers_even_without_capture() {
     for (user, count) in [("ann", 2), ("cy", 0), ("bob", 0)] {
         assert_eq!(attempts(user).len() - 1, count, "{user}");
     }
-    fixture.kernel("CREATE POLICY own ON sched.job AS RESTRICTIVE USING (user_name = current_user)");
+    fixture
+        .kernel("CREATE POLICY own ON sched.job AS RESTRICTIVE USING (user_name = current_user)");
     let as_cy = ["sql", "--target", &super::url(fixture, "cy"), "-c", jobs];
     assert!(fixture.refused(&as_cy).contains("policies of sched.job"));
 }

@@ -68,9 +68,8 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
 #[test]
 fn types_that_are_held_as_text_agree_with_the_kernel_or_fail() {
     let fixture = with_tables();
-    fixture.kernel(
-        "ALTER TABLE sample ADD code char(4) DEFAULT 'ab', ADD bits bit(3) DEFAULT B'101'",
-    );
+    fixture
+        .kernel("ALTER TABLE sample ADD code char(4) DEFAULT 'ab', ADD bits bit(3) DEFAULT B'101'");
     let script = [
         "SELECT id FROM sample WHERE mood IN ('sad', 'happy') AND mood <> 'happy'",
         "SELECT mood, count(*) AS n FROM sample GROUP BY mood ORDER BY mood::text",
