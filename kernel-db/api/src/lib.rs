@@ -24,3 +24,5 @@ pub use problems::NodeProblem;
 
 /// Begins the name of a directory beside a node's data, in which a recovery has left the original data.
 pub const BEFORE_RECOVERY: &str = "before-recovery-";
+/// The name of that directory until the recovery has finished.
+pub const RECOVERING: &str = "recovering";

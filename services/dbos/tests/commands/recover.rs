@@ -423,7 +423,14 @@ fn it_survives_kills_keeps_the_original_and_refuses_lost_nodes() {
         assert_eq!(ended.code, Some(1), "{ended:?}");
         ended.stderr.contains("before-recovery-1")
     });
-    fs::remove_dir_all(dir.join("before-recovery-1")).unwrap();
+    // An interrupted recovery leaves its copies under this name.
+    fs::rename(dir.join("before-recovery-1"), dir.join("recovering")).unwrap();
+    wait_until("an erasure that names the copies", || {
+        let ended = home.output(&["forget", "1", "--yes", "--timeout", "5s"]);
+        assert_eq!(ended.code, Some(1), "{ended:?}");
+        ended.stderr.contains("recovering,")
+    });
+    fs::remove_dir_all(dir.join("recovering")).unwrap();
     run(&home, "forget 1 --yes");
 }
 

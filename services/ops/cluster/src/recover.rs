@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dbos_operation::{Failure, Progress, Result, cannot};
-use kernel_api::{BEFORE_RECOVERY, NodeAddress, NodeConfig};
+use kernel_api::{BEFORE_RECOVERY, NodeAddress, NodeConfig, RECOVERING};
 use serde::{Deserialize, Serialize};
 
 use crate::home::replace_file;
@@ -19,7 +19,6 @@ use crate::lock::Lock;
 use crate::up::{UpOptions, up_locked};
 use crate::{ClusterSpec, node_failure, process};
 
-const WORK: &str = "recovering";
 const PLAN: &str = "plan.json";
 const NEW_DATA: &str = "new";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -77,7 +76,7 @@ pub async fn recover(
         Some(plan) => plan,
         None => {
             let (node, survivors) = survivors(&spec, replicas)?;
-            let work = spec.node_dir(node).join(WORK);
+            let work = spec.node_dir(node).join(RECOVERING);
             let built = build(&spec, node, &survivors, replicas);
             match built.and_then(|plan| confirm(&plan).map(|()| plan)) {
                 Ok(plan) => {
@@ -103,7 +102,7 @@ pub async fn recover(
     };
     up_locked(&options).await?;
     crate::up::wait_serving(&spec).await?;
-    rename(&spec.node_dir(plan.node).join(WORK), &plan.originals)?;
+    rename(&spec.node_dir(plan.node).join(RECOVERING), &plan.originals)?;
     Ok(plan)
 }
 
@@ -112,14 +111,14 @@ pub(crate) fn is_interrupted(spec: &ClusterSpec) -> bool {
     let mut works = spec
         .ids()
         .into_iter()
-        .map(|node| spec.node_dir(node).join(WORK));
+        .map(|node| spec.node_dir(node).join(RECOVERING));
     works.any(|work| work.join("data").exists() && work.join(NEW_DATA).exists())
 }
 
 /// The plan of an interrupted recovery that has begun to replace the data.
 fn confirmed_plan(spec: &ClusterSpec) -> Result<Option<Plan>> {
     for node in spec.ids() {
-        let work = spec.node_dir(node).join(WORK);
+        let work = spec.node_dir(node).join(RECOVERING);
         // Until the original moves, it may run and take writes, which would outdate the plan.
         if work.join("data").symlink_metadata().is_err() {
             continue;
@@ -199,7 +198,7 @@ fn build(
     replicas: &dyn Replicas,
 ) -> Result<Plan> {
     let _progress = Progress::start("copying and comparing the surviving replicas");
-    let work = spec.node_dir(node).join(WORK);
+    let work = spec.node_dir(node).join(RECOVERING);
     if work.exists() {
         fs::remove_dir_all(&work).map_err(cannot(format!("remove {}", work.display())))?;
     }
@@ -233,7 +232,7 @@ fn build(
 /// Between the two renames the node has no data, so that it cannot start.
 fn switch(spec: &mut ClusterSpec, plan: &Plan) -> Result<()> {
     let (work, data) = (
-        spec.node_dir(plan.node).join(WORK),
+        spec.node_dir(plan.node).join(RECOVERING),
         spec.data_dir(plan.node),
     );
     if !work.join(NEW_DATA).exists() {

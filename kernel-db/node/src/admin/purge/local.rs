@@ -17,7 +17,7 @@ use crate::event_loop::maintenance::flush_report;
 use crate::gateway::Connections;
 use crate::peers::arrivals::Arrivals;
 use crate::protocol::answer;
-use kernel_api::BEFORE_RECOVERY;
+use kernel_api::{BEFORE_RECOVERY, RECOVERING};
 use kernel_base::error::Result;
 use kernel_host::State;
 use kernel_host::disk::datadir;
@@ -196,7 +196,7 @@ fn left_by_recovery(data_dir: &Path) -> Option<PathBuf> {
     let siblings = std::fs::read_dir(data_dir.parent()?).ok()?;
     let found = siblings.flatten().find(|sibling| {
         let name = sibling.file_name();
-        name.to_string_lossy().starts_with(BEFORE_RECOVERY)
+        name == RECOVERING || name.to_string_lossy().starts_with(BEFORE_RECOVERY)
     });
     found.map(|sibling| sibling.path())
 }
