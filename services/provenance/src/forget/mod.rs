@@ -10,6 +10,7 @@ mod purge;
 mod report;
 mod snapshots;
 mod trail;
+mod unattributed;
 
 use std::path::Path;
 use std::process::Command;
@@ -39,7 +40,8 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 pub struct Request<'a> {
     /// The people, as the subject columns spell them.
     pub subjects: &'a [String],
-    /// Confirms that [`Report::uncertain`] and [`Report::unsearched`] hold no values of the subjects.
+    /// Confirms that the rows and tables which the erasure cannot attribute hold no values of the
+    /// subjects.
     pub keep_uncertain: bool,
     /// How long to wait for the nodes to rewrite their files.
     pub timeout: Duration,
@@ -163,6 +165,8 @@ async fn erase(
     if !request.keep_uncertain {
         let unsearched = report.unsearched.iter().map(Unsearched::obstacle);
         report.obstacles.extend(unsearched);
+        let unattributed = unattributed::obstacles(session).await?;
+        report.obstacles.extend(unattributed);
     }
     report.complete = report.obstacles.is_empty();
     if report.complete {

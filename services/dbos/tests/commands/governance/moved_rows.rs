@@ -55,3 +55,34 @@ fn a_deleted_row_with_other_values_is_named_and_fails_the_command() {
     site.run("forget 3 4 --yes");
     assert_eq!(rows(&site, DEFAULT, VALUES), "bob");
 }
+
+#[test]
+fn rows_without_a_subject_and_stored_results_of_functions_fail_the_command() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    let script = "CREATE TABLE customer (id int PRIMARY KEY);
+        CREATE TABLE orders (id int PRIMARY KEY, customer int REFERENCES customer ON DELETE SET NULL,
+            address text) WITH (dbos.subject = customer, dbos.personal = address);
+        INSERT INTO customer VALUES (7);
+        INSERT INTO orders VALUES (1, 7, 'MOVED'), (2, NULL, NULL);
+        CREATE FUNCTION address_of(int) RETURNS text LANGUAGE sql
+            AS 'SELECT address FROM orders WHERE id = $1';
+        CREATE VIEW label AS SELECT address_of(1) AS address;
+        CREATE MATERIALIZED VIEW labels AS SELECT * FROM label;
+        CREATE MATERIALIZED VIEW ids AS SELECT id FROM customer;
+        DELETE FROM customer;";
+    std::fs::write(site.path("rows.sql"), script).unwrap();
+    site.run("sql --autocommit -f rows.sql");
+    site.refused("forget 7 --yes", 1, "orders has personal values in rows");
+
+    site.sql(DEFAULT, "INSERT INTO customer VALUES (7)");
+    site.sql(DEFAULT, "UPDATE orders SET customer = 7 WHERE id = 1");
+    let output = site.output("forget 7 --yes --json");
+    let report: serde_json::Value = output.stdout.parse().unwrap();
+    let obstacles = report["obstacles"].as_array().unwrap();
+    assert_eq!(obstacles.len(), 1, "{report}");
+    assert!(output.stderr.contains("view public.labels"), "{report}");
+
+    site.sql(DEFAULT, "REFRESH MATERIALIZED VIEW labels");
+    site.run("forget 7 --yes --keep-uncertain");
+    assert_eq!(files_with(&site, "dbos", "MOVED"), "");
+}
