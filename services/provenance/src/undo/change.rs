@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use tokio_postgres::Row;
 
-use super::OnConflict;
 use super::table::Table;
+use super::{OnConflict, keyless};
 
 /// Values as SQL text, by the position of their column.
 pub type Image = BTreeMap<usize, Option<String>>;
@@ -100,7 +100,10 @@ pub fn reduce<'a>(
         return Err(format!("its column {column} is omitted from capture"));
     }
     changes.retain(|change| change.before != change.after);
-    Ok(changes)
+    if table.has_key() {
+        return Ok(changes);
+    }
+    Ok(keyless::cancel_pairs(changes))
 }
 
 pub fn key_of(table: &Table, image: &Image) -> Image {

@@ -1,8 +1,6 @@
 //! Finds what the retained events do not show: removed events, dropped tables, tables that the
 //! caller may not read, and writes while capture was off.
 
-use std::time::SystemTime;
-
 use dbos_client::Params;
 use tokio_postgres::Client;
 
@@ -118,7 +116,6 @@ impl Undo {
     pub(super) async fn check_captures(
         &mut self,
         client: &Client,
-        until: SystemTime,
     ) -> Result<()> {
         let may_read_audit: bool = client.query_one(MAY_READ_AUDIT, &[]).await?.get(0);
         if !may_read_audit {
@@ -129,7 +126,7 @@ impl Undo {
             return Ok(());
         }
         let Request { since, user, .. } = &self.request;
-        let params: Params = &[since, &until, user, &self.task_prefix];
+        let params: Params = &[since, &self.until, user, &self.task_prefix];
         for row in client.query(ENDED_CAPTURES, params).await? {
             let (oid, name): (u32, String) = (row.get(0), row.get(1));
             let (is_dropped, by_actor): (bool, bool) = (row.get(2), row.get(3));

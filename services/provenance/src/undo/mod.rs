@@ -7,6 +7,7 @@
 mod apply;
 mod change;
 mod files;
+mod keyless;
 mod later;
 mod merges;
 mod missing;
@@ -111,6 +112,8 @@ pub struct Request {
 /// An actor's changes.
 pub struct Undo {
     request: Request,
+    /// The end of the period.
+    until: SystemTime,
     /// How the logins of the user's tasks begin.
     task_prefix: Option<String>,
     /// Of [`Request::merges`]. None without any.
@@ -143,6 +146,7 @@ impl Undo {
                 .await?
                 .get(0),
             request,
+            until,
             wanted: Vec::new(),
             services: Services::installed(client).await?,
             tables: Vec::new(),
@@ -161,16 +165,16 @@ impl Undo {
             let refusal = format!("the merge's {}: {objects}", summary::SCHEMA_CHANGES);
             undo.base.refusals.push(refusal);
         }
-        undo.find_tables(client, until).await?;
+        undo.find_tables(client).await?;
         if !undo.tables.is_empty() {
-            undo.read_changes(client, until).await?;
+            undo.read_changes(client).await?;
         }
-        undo.read_files(client, until).await?;
+        undo.read_files(client).await?;
         undo.check_removed(client).await?;
         let has_notes = undo.check_notes(client).await?;
         undo.check_coverage(client, has_notes).await?;
         if !has_notes {
-            undo.check_captures(client, until).await?;
+            undo.check_captures(client).await?;
         }
         Ok(undo)
     }
@@ -184,13 +188,12 @@ impl Undo {
         &self,
         client: &Client,
         sql: &str,
-        until: SystemTime,
         more: Params<'_>,
     ) -> Result<Vec<Row>> {
         let request = &self.request;
         let actor: Params = &[
             &request.since,
-            &until,
+            &self.until,
             &request.user,
             &request.job,
             &self.task_prefix,
@@ -200,12 +203,12 @@ impl Undo {
         Ok(client.query(sql, &[actor, more].concat()).await?)
     }
 
-    async fn events(&self, client: &Client, until: SystemTime, oids: &[u32]) -> Result<Vec<Row>> {
-        self.of_actor(client, CHANGES, until, &[&oids]).await
+    async fn events(&self, client: &Client, oids: &[u32]) -> Result<Vec<Row>> {
+        self.of_actor(client, CHANGES, &[&oids]).await
     }
 
     /// Files are reverted together or not at all, because a new file may hold what is left of an old one.
-    async fn read_files(&mut self, client: &Client, until: SystemTime) -> Result<()> {
+    async fn read_files(&mut self, client: &Client) -> Result<()> {
         let changed = self
             .base
             .services
@@ -221,7 +224,7 @@ impl Undo {
         let why = if *count > FILE_EVENTS_MAX {
             format!("there are more than {FILE_EVENTS_MAX} events of files; divide the period")
         } else if let Some(mut files) =
-            Files::reduce(&self.events(client, until, &[oid]).await?, own)
+            Files::reduce(&self.events(client, &[oid]).await?, own)
         {
             let lost = files.locate().await?;
             let is_complete = !self.has_lost_events(client, oid).await?;
@@ -247,9 +250,9 @@ impl Undo {
         Ok(())
     }
 
-    async fn read_changes(&mut self, client: &Client, until: SystemTime) -> Result<()> {
+    async fn read_changes(&mut self, client: &Client) -> Result<()> {
         let oids: Vec<u32> = self.tables.iter().map(|table| table.oid).collect();
-        let events = self.events(client, until, &oids).await?;
+        let events = self.events(client, &oids).await?;
         for mut table in std::mem::take(&mut self.tables) {
             let oid = table.oid;
             let own = events.iter().filter(|row| row.get::<_, u32>(0) == oid);
@@ -346,7 +349,8 @@ impl Undo {
         let mut report = self.base.clone();
         let writers = self.follow(client, with_reads, &mut report).await?;
         let all: Vec<usize> = (0..self.changes.len()).collect();
-        let found = self.probe(client, &all).await?;
+        let mut found = self.probe(client, &all).await?;
+        self.discount_equal_rows(client, &mut found).await?;
         let mut states = Vec::new();
         for ((change, found), writer) in self.changes.iter().zip(found).zip(writers) {
             let table = &self.tables[change.table];

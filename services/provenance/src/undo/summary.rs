@@ -1,7 +1,6 @@
 //! Sorts the objects that an actor has changed into those that an undo reverts and those that it cannot.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::SystemTime;
 
 use tokio_postgres::Client;
 
@@ -39,10 +38,10 @@ type Staying = BTreeMap<String, BTreeSet<String>>;
 
 impl Undo {
     /// Loads the tables to revert, and refuses every other change.
-    pub(super) async fn find_tables(&mut self, client: &Client, until: SystemTime) -> Result<()> {
+    pub(super) async fn find_tables(&mut self, client: &Client) -> Result<()> {
         let mut staying = Staying::new();
         let mut total = 0;
-        for (oid, changed) in self.summary(client, until).await? {
+        for (oid, changed) in self.summary(client).await? {
             // An object that the actor has created and dropped again leaves nothing to revert.
             if !self.is_wanted(oid) || changed.has("create") && changed.has("drop") {
                 continue;
@@ -87,10 +86,9 @@ impl Undo {
     async fn summary(
         &mut self,
         client: &Client,
-        until: SystemTime,
     ) -> Result<BTreeMap<u32, Changed>> {
         let mut objects = BTreeMap::<u32, Changed>::new();
-        for row in self.of_actor(client, SUMMARY, until, &[]).await? {
+        for row in self.of_actor(client, SUMMARY, &[]).await? {
             let Some(oid) = row.get(2) else {
                 let time: String = row.get(5);
                 let refusal = format!("capture has a gap at {time}, so the period is not complete");

@@ -12,6 +12,7 @@ const TABLE: &str = include_str!("../../sql/undo/table.sql");
 const COLUMNS: &str = include_str!("../../sql/undo/columns.sql");
 const REFERENCES: &str = include_str!("../../sql/undo/references.sql");
 
+#[derive(Clone)]
 pub struct Table {
     pub oid: u32,
     /// Qualified and quoted.
@@ -24,7 +25,7 @@ pub struct Table {
     dropped: BTreeSet<String>,
 }
 
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct Column {
     pub name: String,
     pub full_type: String,
@@ -35,7 +36,7 @@ pub struct Column {
 }
 
 /// A foreign key whose action changes the rows of `table`.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct Reference {
     pub table: String,
     pub columns: Vec<String>,

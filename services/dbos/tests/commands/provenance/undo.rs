@@ -316,3 +316,20 @@ fn undo_names_each_change_without_events_and_reverts_nothing() {
     );
     db.refuses("--user nobody --yes", "public.plain (until 2");
 }
+
+#[test]
+fn equal_rows_without_a_key_come_back_in_their_number() {
+    let db = Database::new(
+        "CREATE TABLE t (n int); INSERT INTO t VALUES (1), (2), (2), (3)",
+        "t",
+    );
+    // The job loads 1 and one 2 again. The insert of 4 is older than its deletion.
+    db.sql("app/1", "DELETE FROM t WHERE n < 3; INSERT INTO t VALUES (1), (2)");
+    db.sql("bob", "INSERT INTO t VALUES (4)");
+    db.sql("app/1", "DELETE FROM t WHERE n = 4");
+    for reverts in [2, 0] {
+        assert_eq!(db.undo("--job 1 --yes")["reverts"], reverts);
+        let rows = db.sql("dbos", "SELECT n FROM t ORDER BY n");
+        assert_eq!(rows, "n\n1\n2\n2\n3\n4\n");
+    }
+}
