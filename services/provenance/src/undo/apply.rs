@@ -132,7 +132,12 @@ impl Undo {
         again.retain(|(index, _)| !self.tables[self.changes[*index].table].has_triggers);
         self.write(client, &again, states).await?;
         let altered = self.unrestored(client, states).await?.len();
-        if altered > 0 {
+        if altered > 0 && !self.request.partial {
+            return Err(Error::Refused(format!(
+                "triggers would leave {altered} of the reverted rows with other values; disable \
+                 those triggers, or accept their values with --partial"
+            )));
+        } else if altered > 0 {
             let note = format!("triggers left {altered} of the reverted rows with other values");
             report.notes.push(note);
         }

@@ -75,6 +75,9 @@ pub fn reduce<'a>(
         if !table.has_same_key(key, either) {
             return Err("its primary key has been redefined".into());
         }
+        if let Some(old) = &old {
+            table.note_omission(old, event.get(5));
+        }
         // The values identify a row across the renaming of a key column.
         let identity = match table.has_key() {
             true => key_of(table, either),

@@ -1,5 +1,5 @@
-//! Finds what the retained events do not show: removed events, dropped tables, tables that the
-//! caller may not read, and writes while capture was off.
+//! Finds what the retained events do not show: removed events, dropped tables, tables and
+//! databases that the caller may not read, schema changes, and writes while capture was off.
 
 use dbos_client::Params;
 use tokio_postgres::Client;
@@ -12,6 +12,8 @@ const REMOVED: &str = include_str!("../../sql/undo/removed.sql");
 const ENDED_CAPTURES: &str = include_str!("../../sql/undo/ended_captures.sql");
 const COVERAGE: &str = include_str!("../../sql/undo/coverage.sql");
 const PREDATES_NOTES: &str = include_str!("../../sql/undo/predates_notes.sql");
+const UNSEEN_DATABASES: &str = include_str!("../../sql/undo/unseen_databases.sql");
+const LAST_SCHEMA_CHANGE: &str = include_str!("../../sql/undo/last_schema_change.sql");
 const MAY_READ_AUDIT: &str = "SELECT has_table_privilege('pg_catalog.dbos_audit', 'SELECT')";
 
 impl Undo {
@@ -73,6 +75,30 @@ impl Undo {
             self.base.refusals.push(format!(
                 "the user may have written to tables without capture: {}",
                 listed(uncaptured)
+            ));
+        }
+        Ok(())
+    }
+
+    /// Refuses if the actor may have written to a database whose events the caller cannot see.
+    pub(super) async fn check_databases(&mut self, client: &Client) -> Result<()> {
+        let unseen = client.query(UNSEEN_DATABASES, &[]).await?;
+        if !unseen.is_empty() && self.wanted.is_empty() {
+            self.base.refusals.push(format!(
+                "this role cannot see whether these databases were written: {}",
+                listed(unseen.iter().map(|row| row.get(0)))
+            ));
+        }
+        Ok(())
+    }
+
+    /// Refuses if anyone has changed the schema, for an actor whose changes leave no notes.
+    pub(super) async fn check_schema(&mut self, client: &Client) -> Result<()> {
+        let period: Params = &[&self.request.since, &self.until];
+        let last: Option<String> = client.query_one(LAST_SCHEMA_CHANGE, period).await?.get(0);
+        if let Some(time) = last.filter(|_| self.wanted.is_empty()) {
+            self.base.refusals.push(format!(
+                "the schema was changed in the period, last at {time}, and no record says by whom"
             ));
         }
         Ok(())

@@ -173,7 +173,9 @@ impl Undo {
         undo.check_removed(client).await?;
         let has_notes = undo.check_notes(client).await?;
         undo.check_coverage(client, has_notes).await?;
+        undo.check_databases(client).await?;
         if !has_notes {
+            undo.check_schema(client).await?;
             undo.check_captures(client).await?;
         }
         Ok(undo)
@@ -257,7 +259,12 @@ impl Undo {
             let oid = table.oid;
             let own = events.iter().filter(|row| row.get::<_, u32>(0) == oid);
             let index = self.tables.len();
-            match change::reduce(index, &mut table, own, &self.request.columns) {
+            let reduced = change::reduce(index, &mut table, own, &self.request.columns);
+            if let (Ok(_), Some(column)) = (&reduced, &table.once_omitted) {
+                let why = format!("its column {column} was omitted from capture");
+                self.base.refuse(&table.name, &why);
+            }
+            match reduced {
                 Ok(changes) if changes.is_empty() => {}
                 Ok(changes) => {
                     self.base.notes.extend(table.notes(&changes));

@@ -1,6 +1,7 @@
 //! A table's current definition, and how captured rows fit it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
 
 use dbos_text::json::string_length;
 use tokio_postgres::{Client, Row};
@@ -23,6 +24,10 @@ pub struct Table {
     pub references: Vec<Reference>,
     /// Captured columns that the table no longer has.
     dropped: BTreeSet<String>,
+    /// The last change of its columns, if that is known.
+    layout_since: Option<SystemTime>,
+    /// A column that an earlier row lacks, although the table had it then.
+    pub once_omitted: Option<String>,
 }
 
 #[derive(Clone, PartialEq)]
@@ -77,6 +82,8 @@ impl Table {
             columns: columns.iter().map(column).collect(),
             references: references.iter().map(reference).collect(),
             dropped: BTreeSet::new(),
+            layout_since: row.get(3),
+            once_omitted: None,
         }))
     }
 
@@ -140,6 +147,14 @@ impl Table {
         let found =
             missing.find(|(at, column)| Some(at) < last || self.omitted.contains(&column.name));
         found.map(|(_, column)| column.name.as_str())
+    }
+
+    /// Notes a column that a row of the time `at` lacks, unless it may have been added since.
+    pub fn note_omission(&mut self, image: &Image, at: SystemTime) {
+        if self.once_omitted.is_none() && self.layout_since.is_none_or(|since| since < at) {
+            let missing = self.missing(image).next();
+            self.once_omitted = missing.map(|(_, column)| column.name.clone());
+        }
     }
 
     /// True if a captured key has as many columns as the current one, and the values of `image`.

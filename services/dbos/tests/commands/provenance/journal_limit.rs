@@ -98,7 +98,8 @@ fn undo_refuses_only_for_the_actors_own_missing_events() {
         "INSERT INTO early VALUES (2); INSERT INTO pad VALUES ('bob')",
     );
 
-    assert_eq!(site.json(&undo("bob"))["reverts"], 2);
+    let of_bob = undo("bob --table early --table pad");
+    assert_eq!(site.json(&of_bob)["reverts"], 2);
     site.refused(&undo("ann"), 1, "events of public.early before");
     assert_eq!(site.json(&undo("ann --table late"))["reverts"], 1);
 

@@ -207,8 +207,8 @@ fn an_aborted_undo_is_tried_again_a_few_times() {
          END $$;
          CREATE TRIGGER abort BEFORE DELETE ON t FOR EACH ROW EXECUTE FUNCTION abort()",
     );
-    db.refuses("--user mallory --yes", "40001");
-    assert_eq!(db.undo("--user mallory --yes")["reverts"], 1);
+    db.refuses("--user mallory --yes --table t", "40001");
+    assert_eq!(db.undo("--user mallory --yes --table t")["reverts"], 1);
     assert_eq!(db.sql("dbos", "SELECT count(*) FROM t"), "count\n0\n");
 }
 
@@ -297,6 +297,10 @@ fn undo_names_each_change_without_events_and_reverts_nothing() {
         &format!("--job 20 --yes {clerk}"),
         "were written: public.plain",
     );
+    db.refuses(
+        &format!("--job 20 --yes {clerk}"),
+        "databases were written: other",
+    );
     assert_eq!(db.undo("--job 20 --yes")["reverts"], 1);
 
     let other = format!("postgres://app@127.0.0.1:{}/other", db.0.port());
@@ -332,4 +336,30 @@ fn equal_rows_without_a_key_come_back_in_their_number() {
         let rows = db.sql("dbos", "SELECT n FROM t ORDER BY n");
         assert_eq!(rows, "n\n1\n2\n2\n3\n4\n");
     }
+}
+
+#[test]
+fn undo_refuses_where_it_would_leave_other_values_or_a_changed_schema() {
+    let db = Database::new(
+        "CREATE TABLE stamped (id int PRIMARY KEY, v int, edits int); INSERT INTO stamped VALUES (1, 1, 0);
+         CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS
+             $$ BEGIN NEW.edits := OLD.edits + 1; RETURN NEW; END $$;
+         CREATE TRIGGER stamp BEFORE UPDATE ON stamped FOR EACH ROW EXECUTE FUNCTION stamp();
+         CREATE TABLE card (id int PRIMARY KEY, pin int); INSERT INTO card VALUES (1, 1234);
+         CREATE TABLE plain (n int)",
+        "stamped card",
+    );
+    db.sql("app/1", "UPDATE stamped SET v = 2");
+    db.refuses("--job 1 --yes", "triggers would leave 1");
+    db.sql("dbos", "ALTER TABLE stamped DISABLE TRIGGER stamp");
+    db.undo("--job 1 --yes");
+    assert_eq!(db.sql("dbos", "TABLE stamped"), "id,v,edits\n1,1,0\n");
+
+    db.sql("dbos", "ALTER TABLE card SET (dbos.provenance_omit = 'pin')");
+    db.sql("app/2", "UPDATE card SET pin = 0");
+    db.sql("dbos", "ALTER TABLE card RESET (dbos.provenance_omit)");
+    db.refuses("--job 2 --yes", "column pin was omitted");
+
+    db.sql("mallory", "DROP TABLE plain");
+    db.refuses("--user mallory --yes", "the schema was changed");
 }
