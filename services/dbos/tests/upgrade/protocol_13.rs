@@ -72,6 +72,15 @@ fn assert_transfers_are_whole(home: &Home) {
     home.dbos(&["sql", "-c", "UPDATE account SET terms = 'new'"]);
 }
 
+/// Runs a job that changes the schema and a table without capture. Counts the kinds of all notes.
+fn notes_of_a_job(home: &Home) -> serde_json::Value {
+    let job = "SET dbos.job = '0/1'; CREATE TABLE noted (n int); INSERT INTO noted VALUES (1);
+        DROP TABLE noted";
+    home.dbos(&["sql", "--autocommit", "-c", job]);
+    let kinds = "SELECT count(DISTINCT kind) FROM dbos.provenance_events WHERE job = '0/1'";
+    value(home, kinds)
+}
+
 #[track_caller]
 fn assert_refused_with_advice(ended: &Ended, active: u32) {
     assert_ne!(ended.code, Some(0), "{ended:?}");
@@ -145,10 +154,13 @@ fn a_stopped_cluster_moves_to_the_last_release_as_it_opens_and_resolves_its_comm
         home.dbos(&["cluster", "kill", "1"]);
         home.dbos(&["cluster", "kill", "2"]);
         home.dbos(&["cluster", "up"]);
+        // The last release cannot decode a note.
+        assert_eq!(notes_of_a_job(&home), 0);
     });
     assert_transfers_are_whole(&home);
     home.dbos(&["cluster", "up"]);
     wait_for_active(&home, PROTOCOL);
+    assert_eq!(notes_of_a_job(&home), 3);
     home.dbos(&["cluster", "restart", "--rolling"]);
     assert_transfers_are_whole(&home);
     home.dbos(&["cluster", "check"]);
