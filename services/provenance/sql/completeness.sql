@@ -46,9 +46,15 @@ CREATE OR REPLACE FUNCTION provenance.require_reads(node text, forwards bool, st
 RETURNS void LANGUAGE plpgsql STABLE AS $$
 DECLARE
     missing text[];
+    holders text[];  -- the tables through which data may flow
 BEGIN
     IF provenance.accepts_partial() THEN
         RETURN;
+    END IF;
+    holders := ARRAY(SELECT provenance.data_tables());
+    -- Mailboxes have no capture by default. They count once one of them has been used.
+    IF to_regclass('mq.message') IS NOT NULL AND has_table_privilege(to_regclass('public.mailbox')::oid, 'SELECT') THEN
+        holders := holders || ARRAY(SELECT 'public.message'::text FROM public.mailbox LIMIT 1);
     END IF;
     missing := ARRAY(
         WITH visit AS MATERIALIZED (
@@ -57,7 +63,7 @@ BEGIN
         ), needed AS (
             SELECT unnest(v.tables) AS name, v.at FROM visit v WHERE forwards
             UNION ALL
-            SELECT d.name, start FROM provenance.data_tables() d (name)
+            SELECT d.name, start FROM unnest(holders) d (name)
             WHERE EXISTS (SELECT 1 FROM visit v WHERE cardinality(v.tables) = 0)
               AND (NOT forwards OR d.name NOT IN (SELECT t.table_name FROM dbos.provenance_tables t
                                                   JOIN dbos_provenance_readable() r USING (table_oid)

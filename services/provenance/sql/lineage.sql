@@ -32,8 +32,8 @@ $$;
 -- The accesses that a search from a subject reaches, as edges in the direction of the data.
 --
 -- A write depends on its actor's reads of the last `within`. If that is NULL, it depends on all earlier
--- reads of a job, and on those of the last `usual` of another actor. The search backwards is the same
--- with the edges and the time reversed.
+-- reads of a job, and on those of the last `usual` of another actor. A NULL `usual` sets no limit.
+-- The search backwards is the same with the edges and the time reversed.
 CREATE OR REPLACE FUNCTION provenance.trace(subject text, forwards bool, within interval, usual interval, since timestamptz,
                                             max_depth int4, goal text DEFAULT NULL)
 RETURNS TABLE (depth int4, source text, target text, at timestamptz, kind text, identity text, container text,
@@ -51,7 +51,7 @@ BEGIN
         WITH edge AS MATERIALIZED (
             SELECT DISTINCT * FROM dbos_provenance_trace(
                 starts, goals, forwards, since, (1000000 * extract(epoch FROM coalesce(within, interval '1000 years')))::int8,
-                (1000000 * extract(epoch FROM coalesce(within, usual)))::int8, max_depth)
+                (1000000 * extract(epoch FROM coalesce(within, usual, interval '1000 years')))::int8, max_depth)
         ), reached AS (
             -- One row stands for its table, and one actor for all.
             SELECT CASE WHEN (e.action = 'read') = forwards THEN 'user:' WHEN starts_with(e.identity, 'inode:') THEN 'inode:'
@@ -104,7 +104,7 @@ BEGIN
     PERFORM provenance.node(destination);
     -- The first goal comes first. The levels before it follow backwards, each with its latest edge first.
     FOR r IN WITH reached AS MATERIALIZED (
-                 SELECT * FROM provenance.trace(origin, true, within, interval '1 minute', since, max_depth, destination) t
+                 SELECT * FROM provenance.trace(origin, true, within, NULL, since, max_depth, destination) t
                  WHERE t.kind <> 'delete'
              ), goal AS MATERIALIZED (
                  SELECT * FROM reached t WHERE t.is_goal ORDER BY t.depth, t.at LIMIT 1

@@ -122,7 +122,7 @@ $$;
 
 CREATE FUNCTION provenance.leak(origin text, destination text) RETURNS SETOF flow LANGUAGE sql STABLE AS $$
     WITH RECURSIVE goal AS (SELECT identity FROM file WHERE node = destination),
-    reached AS MATERIALIZED (SELECT * FROM trace(origin, true, '1 minute', 64, (TABLE goal))),
+    reached AS MATERIALIZED (SELECT * FROM trace(origin, true, '1000 years', 64, (TABLE goal))),
     path AS (
         (SELECT * FROM reached WHERE action = 'write' AND identity = (TABLE goal) ORDER BY at LIMIT 1)
         UNION ALL

@@ -278,7 +278,7 @@ pub async fn trace(scope: &Scope, direction: Direction) -> Result<DataFrame> {
 /// The edges of `provenance.leak`.
 pub async fn shortest_path(scope: &Scope) -> Result<DataFrame> {
     let goal = Subject::resolve(scope, "destination").await?;
-    let search = Search::run(scope, Direction::Forwards, 60 * SECOND, Some(goal)).await?;
+    let search = Search::run(scope, Direction::Forwards, FOREVER, Some(goal)).await?;
     to_rows(scope, &path_back(&search.steps, scope.args.max_depth)?).await
 }
 

@@ -72,7 +72,9 @@ impl Undo {
                 let inserted_at: Order = (insert.get(2), insert.get(3), insert.get(4));
                 if let Ok(row) = table.image(insert.get(1), &self.request.columns)
                     && let Some(equal) = absent.get_mut(&values(&row))
-                    && equal.front().is_some_and(|first| first.0 < Some(inserted_at))
+                    && equal
+                        .front()
+                        .is_some_and(|first| first.0 < Some(inserted_at))
                 {
                     equal.pop_front();
                 }

@@ -139,10 +139,7 @@ impl Undo {
     }
 
     /// Finds the captured tables that a user has dropped, and the pauses of capture.
-    pub(super) async fn check_captures(
-        &mut self,
-        client: &Client,
-    ) -> Result<()> {
+    pub(super) async fn check_captures(&mut self, client: &Client) -> Result<()> {
         let may_read_audit: bool = client.query_one(MAY_READ_AUDIT, &[]).await?.get(0);
         if !may_read_audit {
             if self.wanted.is_empty() {

@@ -186,12 +186,7 @@ impl Undo {
     }
 
     /// Runs a query that has the parameters of `summary.sql`, and then `more`.
-    async fn of_actor(
-        &self,
-        client: &Client,
-        sql: &str,
-        more: Params<'_>,
-    ) -> Result<Vec<Row>> {
+    async fn of_actor(&self, client: &Client, sql: &str, more: Params<'_>) -> Result<Vec<Row>> {
         let request = &self.request;
         let actor: Params = &[
             &request.since,
@@ -225,9 +220,7 @@ impl Undo {
             .get(0);
         let why = if *count > FILE_EVENTS_MAX {
             format!("there are more than {FILE_EVENTS_MAX} events of files; divide the period")
-        } else if let Some(mut files) =
-            Files::reduce(&self.events(client, &[oid]).await?, own)
-        {
+        } else if let Some(mut files) = Files::reduce(&self.events(client, &[oid]).await?, own) {
             let lost = files.locate().await?;
             let is_complete = !self.has_lost_events(client, oid).await?;
             if lost.is_empty() && is_complete || self.request.partial {

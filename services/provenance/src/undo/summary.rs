@@ -83,10 +83,7 @@ impl Undo {
         Ok(())
     }
 
-    async fn summary(
-        &mut self,
-        client: &Client,
-    ) -> Result<BTreeMap<u32, Changed>> {
+    async fn summary(&mut self, client: &Client) -> Result<BTreeMap<u32, Changed>> {
         let mut objects = BTreeMap::<u32, Changed>::new();
         for row in self.of_actor(client, SUMMARY, &[]).await? {
             let Some(oid) = row.get(2) else {

@@ -54,8 +54,8 @@ pub struct Question {
 pub struct Search {
     #[command(flatten)]
     question: Question,
-    /// A write depends on its actor's reads of at most this long before [default: a job's whole
-    /// run; for other actors 5s, or with `leak` 1m]
+    /// A write depends on its actor's reads of at most this long before [default: no limit for a
+    /// job or with `leak`, otherwise 5s]
     #[arg(long, value_name = "DURATION", value_parser = times::span)]
     within: Option<Duration>,
     /// Follow at most this many reads and writes in a row

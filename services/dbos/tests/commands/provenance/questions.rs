@@ -450,6 +450,12 @@ fn lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader(shell: 
     assert_eq!(edges(shell, "leak job:2 mount:5"), chain[1..]);
     let again = shell.ok("dbos provenance upstream job:1");
     assert_eq!(again, "the recorded events show nothing upstream\n");
+
+    // Data may pass a mailbox without capture unseen.
+    shell.ok("dbos provenance disable message");
+    let upstream = "dbos provenance upstream job:1";
+    shell.fails(upstream, 1, "public.message (not captured)");
+    shell.ok("dbos provenance enable message");
 }
 
 fn a_role_learns_only_about_its_tables_and_bad_subjects_are_refused(shell: &Shell) {

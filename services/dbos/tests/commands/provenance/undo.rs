@@ -328,7 +328,10 @@ fn equal_rows_without_a_key_come_back_in_their_number() {
         "t",
     );
     // The job loads 1 and one 2 again. The insert of 4 is older than its deletion.
-    db.sql("app/1", "DELETE FROM t WHERE n < 3; INSERT INTO t VALUES (1), (2)");
+    db.sql(
+        "app/1",
+        "DELETE FROM t WHERE n < 3; INSERT INTO t VALUES (1), (2)",
+    );
     db.sql("bob", "INSERT INTO t VALUES (4)");
     db.sql("app/1", "DELETE FROM t WHERE n = 4");
     for reverts in [2, 0] {
@@ -355,7 +358,10 @@ fn undo_refuses_where_it_would_leave_other_values_or_a_changed_schema() {
     db.undo("--job 1 --yes");
     assert_eq!(db.sql("dbos", "TABLE stamped"), "id,v,edits\n1,1,0\n");
 
-    db.sql("dbos", "ALTER TABLE card SET (dbos.provenance_omit = 'pin')");
+    db.sql(
+        "dbos",
+        "ALTER TABLE card SET (dbos.provenance_omit = 'pin')",
+    );
     db.sql("app/2", "UPDATE card SET pin = 0");
     db.sql("dbos", "ALTER TABLE card RESET (dbos.provenance_omit)");
     db.refuses("--job 2 --yes", "column pin was omitted");

@@ -204,7 +204,9 @@ fn forget_reaches_linked_rows_and_replaced_directories_after_a_rollback() {
     };
     let forget = |subject| {
         let history = std::path::Path::new(env!("CARGO_BIN_EXE_dbos-history"));
-        let mut command = fixture.home.command(&["forget", subject, "--yes", "--keep-uncertain"]);
+        let mut command = fixture
+            .home
+            .command(&["forget", subject, "--yes", "--keep-uncertain"]);
         let ended = command
             .env("PATH", history.parent().unwrap())
             .output()
