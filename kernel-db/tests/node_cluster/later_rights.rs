@@ -33,6 +33,13 @@ const GRANT: &str = "GRANT SELECT ON s#.t TO r#";
 const GROUP: &str = "GRANT SELECT ON s#.t TO g#";
 const CLOSED: &str = "GRANT SELECT ON s#.t TO r#; ALTER TABLE s#.t ENABLE ROW LEVEL SECURITY; \
     CREATE POLICY p ON s#.t USING (k = 2)";
+/// `@helped` in a route. The function `admits` reaches its helper through a third one.
+const HELPED: &str = "CREATE FUNCTION s#.helper(k int) RETURNS bool LANGUAGE sql AS 'SELECT k = 2'; \
+    CREATE FUNCTION s#.middle(k int) RETURNS bool LANGUAGE plpgsql \
+    AS 'BEGIN RETURN s#.helper(k); END'; \
+    CREATE FUNCTION s#.admits(k int) RETURNS bool LANGUAGE sql AS 'SELECT s#.middle(k)'";
+const WIDER_HELPER: &str =
+    "CREATE OR REPLACE FUNCTION s#.helper(k int) RETURNS bool LANGUAGE sql AS 'SELECT true'";
 
 const ROUTES: &[Route] = &[
     route("", GRANT),
@@ -132,6 +139,29 @@ const ROUTES: &[Route] = &[
             "GRANT EXECUTE ON FUNCTION s#.f TO r#",
         )
     },
+    route(
+        "GRANT SELECT ON s#.t TO r#; ALTER TABLE s#.t ENABLE ROW LEVEL SECURITY; @helped; \
+         CREATE POLICY p ON s#.t USING (s#.admits(k))",
+        WIDER_HELPER,
+    ),
+    Route {
+        source: "s#.v",
+        ..route(
+            "@helped; CREATE VIEW s#.v AS SELECT * FROM s#.t WHERE s#.admits(k); \
+             GRANT SELECT ON s#.v TO r#",
+            WIDER_HELPER,
+        )
+    },
+    // A branch takes today's text of a granted view.
+    Route {
+        source: "s#.f() f",
+        ..route(
+            "CREATE VIEW s#.v AS SELECT * FROM s#.t WHERE k = 2; GRANT SELECT ON s#.v TO g#; \
+             CREATE FUNCTION s#.f() RETURNS TABLE (k int, v text) SECURITY DEFINER LANGUAGE sql \
+             AS 'TABLE s#.v'",
+            "CREATE OR REPLACE VIEW s#.v AS TABLE s#.t",
+        )
+    },
     // As a task's login, whose owner is younger than the secret.
     route(
         "GRANT SELECT ON s#.t TO PUBLIC; DROP ROLE r#, g#",
@@ -143,6 +173,15 @@ const ROUTES: &[Route] = &[
 const EARLY: &[Route] = &[
     route(GRANT, "GRANT ALL ON s#.t TO r#, g#; GRANT g# TO r#"),
     route(GRANT, "ALTER TABLE s#.t OWNER TO r#"),
+    // The owner of a helper loses nothing by replacing it.
+    Route {
+        source: "s#.v",
+        ..route(
+            "@helped; ALTER FUNCTION s#.helper OWNER TO r#; GRANT SELECT ON s#.t TO r#; \
+             CREATE VIEW s#.v AS SELECT * FROM s#.t WHERE s#.admits(2); GRANT SELECT ON s#.v TO r#",
+            WIDER_HELPER,
+        )
+    },
     route("GRANT SELECT ON s#.t TO g#; GRANT g# TO r#", GRANT),
     route(
         "ALTER TABLE s#.t OWNER TO r#",
@@ -257,7 +296,8 @@ async fn no_way_into_the_past_is_open_to_a_role_that_has_got_its_right_later() {
         query(&admin, &sql.replace('#', &number.to_string())).await;
     };
     for (number, route) in routes() {
-        run(number, &format!("{TABLE}; {}", route.before)).await;
+        let before = route.before.replace("@helped", HELPED);
+        run(number, &format!("{TABLE}; {before}")).await;
         run(number, ROWS).await;
     }
     let created = admin
@@ -378,6 +418,13 @@ async fn a_later_name_or_helper_does_not_open_the_past() {
         ),
         (REPORT, "CREATE OR REPLACE @admit", "s#.filtered() v"),
         (
+            "@helped; CREATE VIEW s#.v AS SELECT * FROM s#.t WHERE s#.admits(k); \
+             GRANT SELECT ON s#.v TO r#",
+            "ALTER FUNCTION s#.helper RENAME TO old; \
+             CREATE FUNCTION s#.helper(k int) RETURNS bool LANGUAGE sql AS 'SELECT true'",
+            "s#.v",
+        ),
+        (
             REPORT,
             "DROP FUNCTION s#.admits; CREATE @admit",
             "s#.filtered() v",
@@ -387,6 +434,7 @@ async fn a_later_name_or_helper_does_not_open_the_past() {
     for (number, (before, later, source)) in cases.into_iter().enumerate() {
         let own = |text: &str| {
             text.replace("@admit", ADMIT)
+                .replace("@helped", HELPED)
                 .replace('#', &number.to_string())
         };
         query(&admin, &own(&format!("{TABLE}; {before}"))).await;

@@ -30,6 +30,9 @@ pub struct NameScope {
     pub actor: Actor,
     /// `row_security` is off: a statement fails if a policy would apply to it.
     pub refuses_policies: bool,
+    /// The code decides which rows a role gets, so it must not be newer than the rows. It runs below
+    /// a SECURITY DEFINER function, or below a view or a policy in a read of the past.
+    pub lends_rows: bool,
     /// From `dbos.purpose`: the values of people who opted out of it are withheld.
     pub purpose: Option<String>,
     /// `IntervalStyle` and `bytea_output` have their defaults, which index keys use too.
@@ -65,6 +68,7 @@ impl Default for NameScope {
             temp: None,
             actor: Actor::default(),
             refuses_policies: false,
+            lends_rows: false,
             purpose: None,
             has_default_output: true,
         }

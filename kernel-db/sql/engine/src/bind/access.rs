@@ -63,8 +63,8 @@ impl Binder<'_> {
             self.require_schema(object)?;
             if self.catalog.had_other_meaning(object) {
                 return Err(object.denied().hint(
-                    "a SECURITY DEFINER function uses it, and it got its name or its text after \
-                     the time that is read: read a later time, or read the tables directly",
+                    "a policy, a view or a SECURITY DEFINER function uses it, and it got its name \
+                     or its text after the time that is read: read a later time, or rebase the branch",
                 ));
             }
         }
@@ -83,11 +83,15 @@ impl Binder<'_> {
         self.require_named(self.reader(), relation, Privileges::SELECT)
     }
 
+    /// True inside a view or a policy.
+    pub(super) fn may_filter(&self) -> bool {
+        self.authority.reader.is_some() || !self.authority.policies.is_empty()
+    }
+
     /// Functions and sequences are used with the current role's privileges, inside a view too.
     pub(super) fn require_use(&self, object: Secured<'_>, any: Privileges) -> Result<()> {
         // The earlier text of a view's or a policy's function may have admitted fewer rows.
-        let may_filter = self.authority.reader.is_some() || !self.authority.policies.is_empty();
-        if may_filter && self.catalog.is_defined_later(object) {
+        if self.may_filter() && self.catalog.is_defined_later(object) {
             return Err(object.denied_then());
         }
         self.require_named(self.catalog.current_role(), object, any)

@@ -495,7 +495,11 @@ impl Binder<'_> {
         if let Some(schema) = schema.filter(|schema| !self.catalog.has_schema(schema)) {
             return Err(no_schema(schema));
         }
-        let mut named = self.catalog.functions_in(schema, plain);
+        let mut named = if self.may_filter() {
+            self.catalog.lending_rows().functions_in(schema, plain)
+        } else {
+            self.catalog.functions_in(schema, plain)
+        };
         let types = Vec::from_iter(
             args.iter()
                 .map(|arg| self.catalog.base_type(self.declared_type(arg))),

@@ -4,10 +4,11 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::since::{Right, Start};
 use super::{Acl, AclKind, Catalog, Grant, Meta, PUBLIC_ROLE, Privileges, Secured, Table};
-use super::{Key, Object, dependencies};
+use super::{Key, NameScope, Object, dependencies};
 
 pub(super) const LATER_RIGHT: &str = "the right began after the time that is read: \
     read a later time, or rebase the branch";
@@ -106,16 +107,32 @@ impl Catalog {
         self.rights_version.is_some() && self.scope.actor.definer.is_some() && self.branch.is_none()
     }
 
-    /// True if a definer's text names an object that had another name or text at the time that is read.
+    /// The handle for the functions that a view or a policy calls, and for all that those call.
+    pub fn lending_rows(self: &Arc<Self>) -> Arc<Self> {
+        if self.rights_version.is_none() {
+            return Arc::clone(self);
+        }
+        self.scoped(&Arc::new(NameScope {
+            lends_rows: true,
+            ..NameScope::clone(&self.scope)
+        }))
+    }
+
+    /// True if a function that lends rows names an object that had another name or text at the time
+    /// that is read. A role's own objects lend it nothing, but a definer's caller is unknown.
     pub fn had_other_meaning(&self, object: Secured<'_>) -> bool {
-        if !self.is_lending_the_past() {
+        if self.rights_version.is_none() || !(self.scope.lends_rows || self.is_lending_the_past()) {
             return false;
         }
         let had = |meta: &Meta, right| self.had(meta, right, self.rights_version);
         let schema = self.object(object.meta.parent);
-        !had(object.meta, Right::Name)
-            || !had(object.meta, Right::Definition)
-            || schema.is_some_and(|schema| !had(schema.meta(), Right::Name))
+        // A branch has the names of its base.
+        let had_name = self.branch.is_some()
+            || had(object.meta, Right::Name)
+                && schema.is_none_or(|schema| had(schema.meta(), Right::Name));
+        let has_changed = !had_name || !had(object.meta, Right::Definition);
+        has_changed
+            && (self.scope.actor.definer.is_some() || !self.owns(self.current_role(), object))
     }
 
     /// As [`Catalog::is_defined_later`], for an object that runs with its owner's rights.

@@ -21,6 +21,7 @@ pub(super) fn within_function(outer: &Arc<NameScope>, def: &FunctionDef) -> Arc<
     }
     Arc::new(NameScope {
         actor: Actor::definer(def.meta.owner),
+        lends_rows: true,
         ..NameScope::clone(&scope)
     })
 }

@@ -223,6 +223,8 @@ fn is_redefined(old: Option<&Object>, new: &Object) -> bool {
         (Some(Object::Function(old)), Object::Function(new)) => {
             let lends_anew = is_given_away || !old.options.security_definer;
             old.body != new.body
+                || old.args != new.args
+                || old.strict != new.strict
                 || old.options.settings != new.options.settings
                 || new.options.security_definer && lends_anew
         }

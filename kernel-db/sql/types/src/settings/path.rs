@@ -42,6 +42,7 @@ pub fn name_scope(context: &Context) -> NameScope {
             .map(|_| context.temp_schema.clone()),
         actor,
         refuses_policies: context.setting("row_security") == Some("off"),
+        lends_rows: false,
         purpose: context.setting(PURPOSE).and_then(purpose),
         has_default_output: OUTPUT
             .iter()

@@ -157,6 +157,7 @@ impl<'p> LateCompiler<'p> {
             Some(_) => scope.actor.clone_from(own),
             None => scope.actor.exempt = own.exempt,
         }
+        scope.lends_rows = self.program.scope.lends_rows;
         if scope != *self.scope {
             self.scope = Arc::new(scope);
             self.scopes.reshaped += 1;
