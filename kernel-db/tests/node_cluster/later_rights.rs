@@ -388,6 +388,15 @@ async fn a_right_opens_the_time_after_its_start() {
     // A rollback of the definition keeps the start.
     roll_back_tables(&cluster, 1, &after, &["t"]).await;
     assert_eq!(state(&bob, &read(&before)).await, "42501");
+
+    // The archive knows its readers by name, so a name counts only from the rename on.
+    let now = query(&admin, "SELECT now()").await;
+    let is_new = format!("SELECT bool_and(since > '{now}') FROM dbos_roles_held()");
+    assert_eq!(query(&bob, &is_new).await, "f");
+    query(&admin, "ALTER ROLE bob RENAME TO cy").await;
+    let cy = connect_as(&cluster, 1, "cy").await;
+    assert_eq!(query(&cy, &is_new).await, "t");
+    assert_eq!(query(&cy, &read(&after)).await, "cb");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -188,9 +188,11 @@ impl Catalog {
         self.held_since(&objects, |version| self.could_read_all(table, version))
     }
 
-    /// Since when the current role has existed with the privileges of `other`. None if it lacks them.
+    /// Since when the current role has existed with the privileges of `other`, and `other` has had its
+    /// name. None if it lacks them.
     pub fn has_privileges_since(&self, other: u32) -> Option<Start> {
         let role = self.current_role();
+        let named = &self.role_by_oid(other)?.meta;
         self.held_since(&[], |version| {
             let existed = |oid| self.existed(oid, version);
             self.could_set_role(version)
@@ -199,6 +201,7 @@ impl Catalog {
                     .contains(&other)
                 && existed(role)
                 && existed(other)
+                && self.had(named, Right::Name, Some(version))
         })
     }
 

@@ -232,13 +232,17 @@ fn is_redefined(old: Option<&Object>, new: &Object) -> bool {
     }
 }
 
-/// True if the name of `new` may have led to other rows, or to other code.
+/// True if the name of `new` may have led to other rows, to other code or to another role.
 fn is_named_anew(old: Option<&Object>, new: &Object) -> bool {
     match (old, new) {
         (None, Object::Function(_)) => true,
         (
             Some(old),
-            Object::Schema(_) | Object::Table(_) | Object::View(_) | Object::Function(_),
+            Object::Role(_)
+            | Object::Schema(_)
+            | Object::Table(_)
+            | Object::View(_)
+            | Object::Function(_),
         ) => old.name() != new.name() || old.meta().parent != new.meta().parent,
         _ => false,
     }
