@@ -279,6 +279,10 @@ BEGIN
         EXIT WHEN changed OR coalesce(in_wait_s, 0) <= 0
                   OR NOT wait_in_line(in_queue || '/', in_wait_s, mq.after(clock_timestamp(), 0.05));
     END LOOP;
+    -- Every shard looks empty to a role that may only send. This call refuses such a role.
+    IF NOT changed THEN
+        RETURN QUERY SELECT * FROM mq.receive_at(in_home, in_queue, in_limit, 0, in_lease_s);
+    END IF;
 END
 $$;
 
