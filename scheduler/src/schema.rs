@@ -65,7 +65,7 @@ pub const SERVICE: Service = Service {
         sql!("0017_turns_and_reviews.sql"),
         sql!("0018_restore.sql"),
         sql!("0019_refusals.sql"),
-        sql!("0020_service_list.sql"),
+        sql!("0020_private_columns.sql"),
     ],
     procedures: &[
         FILES[0],

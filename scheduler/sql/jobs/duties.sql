@@ -68,12 +68,14 @@ BEGIN
           WHERE r.pool = in_pool AND q.is_restricted AND q.hold = '' GROUP BY r.name, r.version) x
     JOIN sched.step s ON s.pool = in_pool AND s.job_id = x.job_id AND s.step = 0
     JOIN sched.pool p ON p.pool = in_pool WHERE s.controls ? 'placement';
+    -- A branch from before the step's column stores the topic with the job.
     RETURN QUERY
-    SELECT 'notify', sched.duty_owner(in_pool, n.job_id, NULL), n.job_id, j.notify, n.payload::text,
-           n.id, NULL::jsonb
+    SELECT 'notify', sched.duty_owner(in_pool, n.job_id, NULL), n.job_id, coalesce(s.notify, j.notify),
+           n.payload::text, n.id, NULL::jsonb
     FROM (SELECT * FROM sched.notice x WHERE x.pool = in_pool AND (x.retry_at IS NULL OR x.retry_at <= now())
           ORDER BY x.failures, x.job_id LIMIT 256) n
-    JOIN sched.job j ON j.pool = in_pool AND j.job_id = n.job_id;
+    JOIN sched.job j ON j.pool = in_pool AND j.job_id = n.job_id
+    JOIN sched.step s ON s.pool = in_pool AND s.job_id = n.job_id AND s.step = 0;
 END
 $$;
 
@@ -127,8 +129,9 @@ BEGIN
             retry_at = at_time + make_interval(secs => least(n.failures, 60))
         WHERE n.pool = in_pool AND n.job_id = in_job_id AND n.id = in_token;
         IF FOUND THEN
-            UPDATE sched.job j SET notify_error = in_error
-            WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.notify_error IS DISTINCT FROM in_error;
+            UPDATE sched.step s SET notify_error = in_error
+            WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0
+              AND s.notify_error IS DISTINCT FROM in_error;
         END IF;
         -- A refused message ends only with its job's retention, and not within ten hours of tries.
         DELETE FROM sched.notice n WHERE n.pool = in_pool AND n.job_id = in_job_id AND n.id = in_token

@@ -43,7 +43,8 @@ BEGIN
     RETURN (
         SELECT (to_jsonb(j) - ARRAY['expired', 'tasks', 'running', 'succeeded', 'failed',
                                     'cancelled', 'aborted', 'admission', 'slurm_origin'])
-            || CASE j.kind WHEN 'graph' THEN '{}'
+            || CASE j.kind WHEN 'graph'
+                           THEN jsonb_build_object('notify', s.notify, 'notify_error', s.notify_error)
                            ELSE to_jsonb(s) - ARRAY['pool', 'job_id', 'step', 'name'] END
             || jsonb_build_object('tasks', task_rows, 'attempts', attempt_rows,
                 'after', ARRAY(SELECT d.after_job_id FROM sched.dependency d

@@ -282,11 +282,17 @@ BEGIN
                  WHEN j."array" IS NOT NULL THEN 'array' WHEN j.gang IS NOT NULL THEN 'gang'
                  ELSE 'single' END,
             coalesce(j.priority, 0), j.throttle, j.shard, j.at, total, in_now, nullif(j.hold, false),
-            kinds, j.max_failures, nullif(j.preemptible, false), j.notify, j.comment, order_id,
+            kinds, j.max_failures, nullif(j.preemptible, false),
+            CASE WHEN j.notify IS NOT NULL THEN '' END, j.comment, order_id,
             CASE WHEN step_spec ? 'slurm' THEN 'sbatch'
                  WHEN step_spec -> 'env' ? 'SLURM_SUBMIT_DIR'
                    OR strpos(step_spec ->> 'script', E'\n#SBATCH') > 0 THEN 'script' END,
             CASE WHEN has_gangs THEN j.gang END);
+    -- Every role reads sched.job, so it only notes that there is a topic.
+    IF j.notify IS NOT NULL THEN
+        UPDATE sched.step s SET notify = j.notify
+        WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0;
+    END IF;
     IF j.environment IS NOT NULL THEN
         INSERT INTO sched.environment (pool, job_id, variables)
         VALUES (in_pool, in_job_id, j.environment::text);
