@@ -4,6 +4,9 @@
 //! is root also starts tasks as other users. It declares that with a [`Sponsor`], and the server
 //! then admits the worker's descendants ([`Owner::is_task_of`]).
 //!
+//! The other direction needs a check too, because any user can take the port of a stopped server
+//! ([`Owner::of_server`], [`listener_uid`]).
+//!
 //! A connection that passes through a proxy or a tunnel belongs to the user of that program.
 
 mod tasks;
@@ -12,6 +15,7 @@ mod tcp;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::BorrowedFd;
+use std::time::Duration;
 
 use tokio::net::UnixStream;
 
@@ -42,6 +46,14 @@ pub fn own_uid() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
+/// The user whose socket would get a connection to `address`. None if nobody listens there.
+pub async fn listener_uid(address: SocketAddr) -> io::Result<Option<u32>> {
+    match tcp::listener_from_netlink(address) {
+        Ok(uid) => Ok(Some(uid)),
+        Err(_) => tokio::task::spawn_blocking(move || tcp::listener_from_proc(address)).await?,
+    }
+}
+
 impl Owner {
     /// The owner of the socket at `peer` that is connected to `local`.
     ///
@@ -62,6 +74,20 @@ impl Owner {
         let owner = Self::of_tcp(stream.local_addr()?, stream.peer_addr()?).await?;
         // This fails after a reset, when another user's connection may have the same addresses.
         stream.peer_addr().map(|_| owner)
+    }
+
+    /// The owner of the other end of a connection that this process has opened. That end has an owner
+    /// only once it is accepted, so this waits. The caller must bound the time.
+    pub async fn of_server(stream: &tokio::net::TcpStream) -> io::Result<Self> {
+        let mut pause = Duration::from_millis(1);
+        loop {
+            match Self::of_tcp_stream(stream).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                found => return found,
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(Duration::from_millis(100));
+        }
     }
 
     /// The process that has connected a Unix socket.

@@ -4,7 +4,7 @@
 //! a socket counts as missing.
 
 use std::io::{self, BufRead, BufReader};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
 
@@ -27,9 +27,35 @@ fn owner(uid: u32, inode: u64) -> Option<Owner> {
     (inode != 0).then_some(Owner { uid, holder })
 }
 
+/// What sock_diag reports of a socket.
+struct Found {
+    is_listener: bool,
+    uid: u32,
+    inode: u32,
+}
+
+pub fn from_netlink(source: SocketAddr, destination: SocketAddr) -> io::Result<Option<Owner>> {
+    let found = look_up(source, destination)?;
+    if found.is_listener {
+        return Err(io::ErrorKind::NotFound.into());
+    }
+    Ok(owner(found.uid, found.inode.into()))
+}
+
+pub fn listener_from_netlink(address: SocketAddr) -> io::Result<u32> {
+    // No connection comes from port 0.
+    let nobody: IpAddr = match address {
+        SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    look_up(address, SocketAddr::new(nobody, 0)).map(|found| found.uid)
+}
+
+/// Without such a connection, Linux returns a socket that listens on the source port.
+///
 /// Does not block, because Linux responds before `send` returns. It reports a missing socket and a
 /// missing sock_diag module with the same error.
-pub fn from_netlink(source: SocketAddr, destination: SocketAddr) -> io::Result<Option<Owner>> {
+fn look_up(source: SocketAddr, destination: SocketAddr) -> io::Result<Found> {
     let socket = rustix::net::socket_with(
         AddressFamily::NETLINK,
         SocketType::DGRAM,
@@ -42,12 +68,15 @@ pub fn from_netlink(source: SocketAddr, destination: SocketAddr) -> io::Result<O
     let mut response = [0u8; 1024];
     let (length, _) = rustix::net::recv(&socket, &mut response[..], RecvFlags::DONTWAIT)?;
     let is_socket = response[TYPE_AT..].starts_with(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
-    // Without such a connection, Linux returns a socket that listens on the source port.
-    if !is_socket || length < INODE_AT + 4 || response[STATE_AT] == TCP_LISTEN {
+    if !is_socket || length < INODE_AT + 4 {
         return Err(io::ErrorKind::NotFound.into());
     }
     let number = |at: usize| u32::from_ne_bytes(std::array::from_fn(|n| response[at + n]));
-    Ok(owner(number(UID_AT), number(INODE_AT).into()))
+    Ok(Found {
+        is_listener: response[STATE_AT] == TCP_LISTEN,
+        uid: number(UID_AT),
+        inode: number(INODE_AT),
+    })
 }
 
 fn request(source: SocketAddr, destination: SocketAddr) -> Vec<u8> {
@@ -78,14 +107,26 @@ fn request(source: SocketAddr, destination: SocketAddr) -> Vec<u8> {
     out
 }
 
-/// Reads the list of all sockets, which takes milliseconds.
 pub fn from_proc(source: SocketAddr, destination: SocketAddr) -> io::Result<Option<Owner>> {
-    let in_line = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
+    search_proc(|fields| {
         let addresses = (address(fields.get(1)?)?, address(fields.get(2)?)?);
         let found = owner(fields.get(7)?.parse().ok()?, fields.get(9)?.parse().ok()?);
         found.filter(|_| addresses == (source, destination))
-    };
+    })
+}
+
+pub fn listener_from_proc(wanted: SocketAddr) -> io::Result<Option<u32>> {
+    search_proc(|fields| {
+        let bound = address(fields.get(1)?)?;
+        let covers = bound == wanted || bound.ip().is_unspecified() && bound.port() == wanted.port();
+        let is_listener = u8::from_str_radix(fields.get(3)?, 16) == Ok(TCP_LISTEN);
+        let uid: u32 = fields.get(7)?.parse().ok()?;
+        (covers && is_listener).then_some(uid)
+    })
+}
+
+/// Reads the list of all sockets, which takes milliseconds.
+fn search_proc<T>(in_fields: impl Fn(&[&str]) -> Option<T>) -> io::Result<Option<T>> {
     // An IPv6 socket can connect to an IPv4 address.
     for path in ["/proc/net/tcp", "/proc/net/tcp6"] {
         let file = match std::fs::File::open(path) {
@@ -93,7 +134,8 @@ pub fn from_proc(source: SocketAddr, destination: SocketAddr) -> io::Result<Opti
             file => file?,
         };
         for line in BufReader::new(file).lines() {
-            if let Some(found) = in_line(&line?) {
+            let line = line?;
+            if let Some(found) = in_fields(&Vec::from_iter(line.split_whitespace())) {
                 return Ok(Some(found));
             }
         }
@@ -143,5 +185,7 @@ mod tests {
         let (source, unconnected) = (listener.local_addr().unwrap(), ([127, 0, 0, 1], 1).into());
         assert_eq!(from_netlink(source, unconnected).unwrap_or(None), None);
         assert_eq!(from_proc(source, unconnected).unwrap(), None);
+        assert_eq!(listener_from_proc(source).unwrap(), Some(crate::own_uid()));
+        assert!(listener_from_netlink(source).map_or(true, |uid| uid == crate::own_uid()));
     }
 }

@@ -65,7 +65,7 @@ pub use error::{Class, Error, Result};
 pub use key::{PartitionKey, SLOTS};
 pub use login::{
     CREDENTIAL_VARIABLES, Driver, Login, Parameters, cancel, first_login,
-    remove_connection_variables, url_encode, whole_urls, with_parameters, with_setting,
+    remove_connection_variables, reserve_ports, url_encode, whole_urls, with_parameters, with_setting,
     without_inherited_demands, without_password,
 };
 pub use migrations::{NO_MIGRATION, Service, SqlFile};

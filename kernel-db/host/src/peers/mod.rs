@@ -136,6 +136,8 @@ pub struct Peers {
     leaders: Leaders,
     clock: Rc<NodeClock>,
     certificates: Option<Arc<Certificates>>,
+    /// A peer must run as this node's Unix user or as root.
+    owner_only: bool,
     versions: Arc<StoredVersions>,
     /// Memory of results that wait for this node's clients.
     pub unsent: Arc<Unsent>,
@@ -169,6 +171,7 @@ impl Peers {
             leaders: Leaders::default(),
             clock: NodeClock::new(node.seen),
             certificates: node.certificates,
+            owner_only: !config.is_secure() && !config.admits_local_users(),
             versions: node.versions,
             unsent: node.unsent,
         };

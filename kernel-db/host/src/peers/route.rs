@@ -13,6 +13,7 @@ use bytes::Bytes;
 use kernel_api::certificates;
 use kernel_base::error::{Class, Error, Result};
 use rand::seq::IteratorRandom;
+use socket_owner::Owner;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -46,6 +47,19 @@ async fn dial(address: SocketAddr) -> Option<TcpStream> {
     // Without it small frames wait for the peer's acknowledgement.
     let _ = stream.set_nodelay(true);
     Some(stream)
+}
+
+/// Any Unix user can take the port of a stopped node, and must not get its log entries.
+async fn check_listener(stream: &TcpStream) -> Result<()> {
+    let accepted = timeout(SILENCE_MAX, Owner::of_server(stream)).await;
+    let accepted = accepted.map_err(|_| lost("the peer does not accept the connection"))?;
+    let owner = accepted.map_err(lost)?;
+    if owner.is_own_or_root() {
+        return Ok(());
+    }
+    let message = format!("Unix user {} listens on the peer's port", owner.uid);
+    let error = Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message);
+    Err(error.hint("stop that program, and start the node"))
 }
 
 impl Peers {
@@ -149,6 +163,9 @@ impl Peers {
     }
 
     async fn secure(&self, stream: TcpStream) -> Result<Socket> {
+        if self.owner_only {
+            check_listener(&stream).await?;
+        }
         certificates::connect(self.certificates.as_deref(), stream).await
     }
 

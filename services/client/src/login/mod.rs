@@ -9,6 +9,7 @@ mod failure;
 mod keywords;
 pub(crate) mod options;
 mod parameters;
+mod reserved;
 mod tls;
 
 use std::path::{Path, PathBuf};
@@ -29,6 +30,7 @@ pub(crate) use parameters::scheme_of;
 pub use parameters::{
     Parameters, url_encode, whole_urls, with_parameters, with_setting, without_password,
 };
+pub use reserved::reserve_ports;
 use tls::{Mode, Tls};
 
 /// The environment variables from which a [`Login`] takes credentials.
@@ -276,6 +278,7 @@ impl Login {
             SslMode::Disable => Tls::default().connector(),
             _ => self.tls.connector(),
         };
+        reserved::check_listener(&self.config).await?;
         let mut config = self.config.clone();
         config.ssl_mode(mode);
         D::dial(config, connector.map_err(refused)?).await

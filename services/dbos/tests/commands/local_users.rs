@@ -1,7 +1,7 @@
 //! Which Unix users a cluster without logins admits, and variables that demand more security.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::{ErrorKind, Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{SocketAddr, UnixStream};
@@ -143,6 +143,28 @@ fn a_new_cluster_admits_only_its_own_user_root_and_its_tasks() {
         assert_eq!(dashboard_status(&up["dashboard"]), "200");
     });
     assert_eq!(site.json("cluster status")["allow_local_users"], true);
+}
+
+#[test]
+fn another_user_on_the_ports_of_a_stopped_node_receives_nothing() {
+    if !rustix::process::geteuid().is_root() {
+        assert!(std::env::var_os("CI").is_none(), "this test needs root");
+        return eprintln!("SKIPPED: only root can listen as another Unix user");
+    }
+    let site = Site::new("--nodes 3 --partitions 1");
+    let port = site.0.port();
+    site.run("cluster kill 1");
+    let sql = as_nobody(|| {
+        let sql = TcpListener::bind(("127.0.0.1", port)).unwrap();
+        let peers = TcpListener::bind(("127.0.0.1", port + 100)).unwrap();
+        let (mut from_node, _) = peers.accept().unwrap();
+        from_node.set_read_timeout(Some(PATIENCE)).unwrap();
+        assert_eq!(from_node.read(&mut [0]).unwrap(), 0);
+        sql.set_nonblocking(true).unwrap();
+        sql
+    });
+    site.sql("default", "SELECT 1");
+    assert_eq!(sql.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
 }
 
 #[test]

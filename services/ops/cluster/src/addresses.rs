@@ -123,8 +123,10 @@ impl ClusterSpec {
         self.url(node) + mode + &dbos_client::without_inherited_demands()
     }
 
-    /// The URLs with which commands connect. This machine's nodes come first.
+    /// The URLs with which commands connect. This machine's nodes come first. From here on, this
+    /// process refuses another Unix user's program on their ports.
     pub fn urls(&self) -> Vec<String> {
+        self.reserve_ports();
         self.all_ids().map(|node| self.command_url(node)).collect()
     }
 

@@ -1,12 +1,12 @@
 //! `--allow-local-users`: whether a cluster without logins admits the machine's other Unix users.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
 use dbos_operation::{Failure, Result, notify};
 use kernel_api::NodeConfig;
 
-use crate::home::{ClusterSpec, replace_file};
+use crate::home::{ClusterSpec, PEER_PORTS, replace_file};
 use crate::node_failure;
 use crate::settings::with_settings;
 use crate::up::UpOptions;
@@ -16,6 +16,17 @@ impl ClusterSpec {
     pub fn admits_local_users(&self) -> bool {
         let admits = |node| (self.load_config(node)).is_ok_and(|c| c.admits_local_users());
         self.ids().into_iter().any(admits)
+    }
+
+    /// Keeps this process from connecting to another Unix user who has taken a node's port.
+    pub(crate) fn reserve_ports(&self) {
+        if self.secure || self.admits_local_users() {
+            return;
+        }
+        if let Ok(directory) = fs::metadata(&self.data) {
+            let ports = self.port..self.port.saturating_add(PEER_PORTS);
+            dbos_client::reserve_ports(ports, directory.uid());
+        }
     }
 }
 
