@@ -118,7 +118,8 @@ pub fn from_proc(source: SocketAddr, destination: SocketAddr) -> io::Result<Opti
 pub fn listener_from_proc(wanted: SocketAddr) -> io::Result<Option<u32>> {
     search_proc(|fields| {
         let bound = address(fields.get(1)?)?;
-        let covers = bound == wanted || bound.ip().is_unspecified() && bound.port() == wanted.port();
+        let covers =
+            bound == wanted || bound.ip().is_unspecified() && bound.port() == wanted.port();
         let is_listener = u8::from_str_radix(fields.get(3)?, 16) == Ok(TCP_LISTEN);
         let uid: u32 = fields.get(7)?.parse().ok()?;
         (covers && is_listener).then_some(uid)

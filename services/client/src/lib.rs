@@ -65,8 +65,8 @@ pub use error::{Class, Error, Result};
 pub use key::{PartitionKey, SLOTS};
 pub use login::{
     CREDENTIAL_VARIABLES, Driver, Login, Parameters, cancel, first_login,
-    remove_connection_variables, reserve_ports, url_encode, whole_urls, with_parameters, with_setting,
-    without_inherited_demands, without_password,
+    remove_connection_variables, reserve_ports, url_encode, whole_urls, with_parameters,
+    with_setting, without_inherited_demands, without_password,
 };
 pub use migrations::{NO_MIGRATION, Service, SqlFile};
 pub use rows::{field, first_field, first_row};

@@ -46,5 +46,7 @@ pub(super) async fn check_listener(config: &Config) -> Result<()> {
         Ok(None) => io::Error::from(rustix::io::Errno::CONNREFUSED).to_string(),
         Err(error) => format!("cannot determine who listens on {address}: {error}"),
     };
-    Err(Error::environment(format!("error connecting to server: {cause}")))
+    Err(Error::environment(format!(
+        "error connecting to server: {cause}"
+    )))
 }
