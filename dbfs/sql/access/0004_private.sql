@@ -51,31 +51,25 @@ BEGIN
 END
 $$;
 
-DROP POLICY IF EXISTS reads ON directory;
-CREATE POLICY reads ON directory FOR SELECT USING (
-    fs.may(home, user_name, 'write') OR (fs.may(home, user_name, 'read') AND fs.is_shown(home, file_id, parent)));
-
-DROP POLICY IF EXISTS reads ON fs.xattr;
-CREATE POLICY reads ON fs.xattr FOR SELECT USING (
-    fs.may(home, user_name, 'write') OR (fs.may(home, user_name, 'read') AND fs.is_shown(home, inode, NULL)));
-
-DROP POLICY IF EXISTS reads ON localized_file;
-CREATE POLICY reads ON localized_file FOR SELECT USING (
-    fs.may(home, NULL, 'write') OR (fs.may(home, NULL, 'read') AND fs.is_shown(home, file_id, NULL)));
-
--- The policy of parallel_file reads this table.
-DROP POLICY IF EXISTS reads ON fs.parallel_home;
-CREATE POLICY reads ON fs.parallel_home FOR SELECT USING (
-    fs.may(home, NULL, 'write') OR (fs.may(home, NULL, 'read') AND fs.is_shown(home, file_id, NULL)));
+-- The policy of parallel_file reads fs.parallel_home.
+DO $$
+DECLARE
+    t record;
+BEGIN
+    FOR t IN SELECT * FROM (VALUES ('directory', 'user_name', 'file_id', 'parent'),
+                                   ('fs.xattr', 'user_name', 'inode', 'NULL'),
+                                   ('localized_file', 'NULL', 'file_id', 'NULL'),
+                                   ('fs.parallel_home', 'NULL', 'file_id', 'NULL')) AS v (name, tree, inode, parent)
+    LOOP
+        EXECUTE format('DROP POLICY IF EXISTS reads ON %s', t.name);
+        EXECUTE format('CREATE POLICY reads ON %1$s FOR SELECT USING (fs.may(home, %2$s, ''write'')
+                            OR (fs.may(home, %2$s, ''read'') AND fs.is_shown(home, %3$s, %4$s)))',
+                       t.name, t.tree, t.inode, t.parent);
+    END LOOP;
+END $$;
 
 -- A proof also says whether the caller is only a reader.
 CREATE OR REPLACE FUNCTION fs.sign_proof(in_home int8, in_user text, in_right text, in_key text) RETURNS bytea
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
     SELECT sha256(convert_to(concat_ws(':', extract(epoch FROM now()), in_right, in_home, in_user, in_key), 'UTF8'))
 $$;
-
-CREATE OR REPLACE VIEW fs.read_proofs AS
-SELECT u.home, u.user_name,
-       CASE WHEN fs.may(u.home, u.user_name, 'write') THEN fs.sign_proof(u.home, u.user_name, 'write', k.key)
-            WHEN fs.may(u.home, u.user_name, 'read') THEN fs.sign_proof(u.home, u.user_name, 'read', k.key) END AS proof
-FROM fs_user u, fs.proof_key k WHERE k.id = 0;
