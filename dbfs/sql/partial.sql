@@ -1,10 +1,5 @@
 -- New content for a path. A client writes it to a partial file, which takes the path's name at the end.
 
--- True if only its owner may read a file, or list and enter a directory. NULL is the default mode.
-CREATE OR REPLACE FUNCTION fs.is_private(in_kind int4, in_mode int4) RETURNS bool LANGUAGE sql IMMUTABLE AS $$
-    SELECT coalesce(CASE WHEN in_kind = 0 THEN in_mode & 40 <> 40 AND in_mode & 5 <> 5 ELSE in_mode & 36 = 0 END, false)
-$$;
-
 -- Sets the attributes of the regular file in_inode, which is about to get a name. It takes the mode, the
 -- owner and the extended attributes of the regular file that has the name, but no privileges. Otherwise it
 -- gets the permission bits in_mode, or the default for NULL. If in_mode is private, so is the result.

@@ -22,7 +22,13 @@ pub const ACCESS: Service = Service {
             ),
         ),
         sql_file!("access/0003_watch.sql"),
-        sql_file!("access/0004_private.sql"),
+        (
+            "dbfs/sql/access/0004_private.sql",
+            concat!(
+                include_str!("../sql/access/0004_private.sql"),
+                include_str!("../sql/access/made_private.sql"),
+            ),
+        ),
         sql_file!("access/0005_share_starts.sql"),
     ],
     procedures: &[

@@ -62,6 +62,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         "fs.quota",
         "fs.block_claim",
         "fs.block_permit",
+        "fs.made_private",
     ],
     migrations: &[
         sql_file!("0001_tables.sql"),
@@ -76,6 +77,13 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
                 include_str!("../sql/access/block_claims.sql"),
             ),
         ),
+        (
+            "dbfs/sql/0007_made_private.sql",
+            concat!(
+                include_str!("../sql/0007_made_private.sql"),
+                include_str!("../sql/access/made_private.sql"),
+            ),
+        ),
     ],
     procedures: &[
         dbos_client::WAIT_FOR_CHANGE,
@@ -85,6 +93,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("entries.sql"),
         sql_file!("partial.sql"),
         sql_file!("history.sql"),
+        sql_file!("private.sql"),
         sql_file!("inodes.sql"),
         sql_file!("blocks.sql"),
         sql_file!("buffered.sql"),

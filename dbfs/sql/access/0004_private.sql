@@ -51,6 +51,32 @@ BEGIN
 END
 $$;
 
+-- A move into a private directory hides an entry as a private mode does. So it is remembered in the same way.
+CREATE OR REPLACE FUNCTION fs.note_move() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, public, pg_temp AS $$
+DECLARE
+    is_open bool := fs.is_open_directory(NEW.home, NEW.user_name, NEW.parent);
+BEGIN
+    IF is_open = fs.is_open_directory(NEW.home, NEW.user_name, OLD.parent) THEN
+        RETURN NULL;
+    END IF;
+    DELETE FROM fs.made_private
+        WHERE home = NEW.home AND user_name = NEW.user_name AND file_id = NEW.file_id AND cause = 'move';
+    IF NOT is_open AND NOT fs.is_private(NEW.kind, NEW.mode) THEN
+        INSERT INTO fs.made_private (home, user_name, file_id, cause, parent, name, kind, mode)
+            VALUES (NEW.home, NEW.user_name, NEW.file_id, 'move', OLD.parent, OLD.name, NEW.kind,
+                    coalesce(NEW.mode, CASE WHEN NEW.kind = 0 THEN 16877 ELSE 33188 END) & 65472);
+    END IF;
+    RETURN NULL;
+END
+$$;
+
+-- The rows below a renamed directory get only a new parent, so they do not fire this.
+CREATE OR REPLACE TRIGGER note_move AFTER UPDATE OF name ON directory FOR EACH ROW
+    WHEN (NEW.parent <> OLD.parent AND NEW.user_name = OLD.user_name
+          AND NOT starts_with(NEW.parent, '~') AND NOT starts_with(OLD.parent, '~'))
+    EXECUTE FUNCTION fs.note_move();
+
 -- The policy of parallel_file reads fs.parallel_home.
 DO $$
 DECLARE

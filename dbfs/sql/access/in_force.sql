@@ -5,6 +5,7 @@ SELECT (SELECT bool_and(c.relrowsecurity) FROM pg_class c
                         to_regclass('fs.root'), to_regclass('fs.tree'), to_regclass('fs.xattr'),
                         to_regclass('fs.mount'), to_regclass('fs.handle'),
                         to_regclass('fs.file_lock'), to_regclass('fs.quota'),
-                        to_regclass('fs.block_claim'), to_regclass('fs.block_permit')))
+                        to_regclass('fs.block_claim'), to_regclass('fs.block_permit'),
+                        to_regclass('fs.made_private')))
    AND (SELECT bool_and(p.prosecdef) FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace
         WHERE n.nspname = 'fs' AND p.proname IN ('charge', 'credit'))

@@ -39,36 +39,3 @@ BEGIN
     END LOOP;
 END
 $$;
-
--- An entry that is private now stays so. It is found by its inode, in case it was renamed, and by its
--- path, in case it was replaced. The conditions on modes are those of fs.is_private.
-CREATE OR REPLACE FUNCTION directory_on_rollback(in_earlier jsonb, in_later jsonb)
-RETURNS TABLE (kind text, name text, change text) LANGUAGE plpgsql AS $$
-DECLARE
-    l        record;
-    e        record;
-    replaced int8;
-    inode    int8;
-BEGIN
-    FOR l IN SELECT r.* FROM jsonb_to_recordset(in_later)
-                 AS r (home int8, user_name text, parent text, name text, kind int4, file_id int8, mode int4)
-             WHERE CASE WHEN r.kind = 0 THEN r.mode & 40 <> 40 AND r.mode & 5 <> 5 ELSE r.mode & 36 = 0 END
-    LOOP
-        SELECT d.file_id INTO replaced FROM directory d
-        WHERE d.home = l.home AND d.user_name = l.user_name AND d.parent = l.parent AND d.name = l.name;
-        FOREACH inode IN ARRAY array_remove(ARRAY[l.file_id, nullif(replaced, l.file_id)], NULL) LOOP
-            FOR e IN SELECT d.parent, d.name, d.kind,
-                            coalesce(d.mode, CASE WHEN d.kind = 0 THEN 16877 ELSE 33188 END) AS mode
-                     FROM directory d WHERE d.home = l.home AND d.user_name = l.user_name AND d.file_id = inode
-            LOOP
-                CONTINUE WHEN e.mode & 61440 <> l.mode & 61440
-                    OR (CASE WHEN e.kind = 0 THEN e.mode & 40 <> 40 AND e.mode & 5 <> 5 ELSE e.mode & 36 = 0 END);
-                -- The group and the others keep the permissions that they have at both times.
-                UPDATE directory d SET mode = e.mode & (l.mode | 65472), revision = coalesce(d.revision, 0) + 1
-                WHERE d.home = l.home AND d.user_name = l.user_name AND d.parent = e.parent AND d.name = e.name;
-                RETURN QUERY SELECT 'files', l.user_name, format('%s/%s stays private', rtrim(e.parent, '/'), e.name);
-            END LOOP;
-        END LOOP;
-    END LOOP;
-END
-$$;

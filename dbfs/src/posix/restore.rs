@@ -14,29 +14,34 @@ use crate::path::Place;
 
 const GRAFT_IF_FREE: &str = include_str!("../../sql/graft_if_free.sql");
 
+/// The result of a restore.
+#[derive(Debug)]
+pub struct Restored {
+    pub entries: u64,
+    /// The earlier paths of the entries that have become private since, and so got a private mode.
+    pub kept_private: Vec<String>,
+}
+
 struct Copier<'a> {
     past: &'a Volume,
     present: &'a Volume,
     /// The copies of files with several names, by their earlier inode number.
     linked: HashMap<i64, i64>,
-    /// Modes that replace the earlier ones, by the earlier inode number.
-    modes: &'a HashMap<i64, u32>,
+    kept_private: Vec<String>,
     progress: &'a (dyn Fn(i64) + Sync),
 }
 
 impl Volume {
-    /// Replaces `path` with what it was in `past`, and returns the number of entries restored.
-    /// `modes` replace the earlier ones of these inodes of `past`. `progress` is told the bytes of
-    /// each piece that was copied.
+    /// Replaces `path` with what it was in `past`. `progress` is told the bytes of each piece that
+    /// was copied.
     pub async fn restore(
         &self,
         past: &Volume,
         path: &str,
-        modes: &HashMap<i64, u32>,
         progress: &(dyn Fn(i64) + Sync),
-    ) -> Result<u64> {
+    ) -> Result<Restored> {
         let top = past.resolve(path).await?;
-        self.copy_in(past, top, path, true, modes, progress).await
+        self.restore_as(past, top, path, true, progress).await
     }
 
     /// As [`Volume::restore`], for any entry `top` of `past`, which may be in another cluster.
@@ -48,21 +53,7 @@ impl Volume {
         path: &str,
         replace: bool,
         progress: &(dyn Fn(i64) + Sync),
-    ) -> Result<u64> {
-        let modes = HashMap::new();
-        self.copy_in(past, top, path, replace, &modes, progress)
-            .await
-    }
-
-    async fn copy_in(
-        &self,
-        past: &Volume,
-        top: Inode,
-        path: &str,
-        replace: bool,
-        modes: &HashMap<i64, u32>,
-        progress: &(dyn Fn(i64) + Sync),
-    ) -> Result<u64> {
+    ) -> Result<Restored> {
         let (directory, name) = match path {
             "/" => (ROOT, None),
             _ => {
@@ -79,7 +70,7 @@ impl Volume {
                 past,
                 present: &present,
                 linked: HashMap::new(),
-                modes,
+                kept_private: Vec::new(),
                 progress,
             };
             let entries = copier.tree(top, staged).await?;
@@ -93,7 +84,10 @@ impl Volume {
                     return Err(error.sqlstate_is(sqlstate::DUPLICATE_FILE));
                 }
             }
-            Ok(entries)
+            Ok(Restored {
+                entries,
+                kept_private: copier.kept_private,
+            })
         };
         let restored = restored.await;
         // If this fails, the session expires and the next collection does the same.
@@ -103,11 +97,10 @@ impl Volume {
 
     /// Copies one inode of `past` into a directory, and returns the number of the copy.
     pub async fn copy_from(&self, past: &Volume, old: &Inode, directory: i64) -> Result<i64> {
-        let modes = HashMap::new();
         let copier = Copier {
             past,
             present: self,
-            modes: &modes,
+            kept_private: Vec::new(),
             linked: HashMap::new(),
             progress: &|_| (),
         };
@@ -120,19 +113,24 @@ impl Volume {
 }
 
 impl Copier<'_> {
-    async fn tree(&mut self, top: Inode, staged: i64) -> Result<u64> {
+    async fn tree(&mut self, mut top: Inode, staged: i64) -> Result<u64> {
+        self.keep_private(&mut top).await?;
         self.inode(&top, None, staged).await?;
         let mut entries = 1;
         let mut directories = Vec::from_iter(top.is_directory().then_some((top, staged)));
         while let Some((directory, copy)) = directories.pop() {
             let mut page = self.past.list(&directory, "").await?.into_iter();
-            while let Some(entry) = page.next() {
+            while let Some(mut entry) = page.next() {
                 if page.len() == 0 {
                     page = self.past.list(&directory, &entry.name).await?.into_iter();
                 }
                 entries += 1;
+                let is_closed = self.keep_private(&mut entry).await?;
                 if let Some(first) = self.linked.get(&entry.number) {
                     self.present.link(*first, copy, &entry.name, None).await?;
+                    if is_closed {
+                        self.attributes(&entry, *first).await?;
+                    }
                     continue;
                 }
                 let number = fresh_number();
@@ -149,14 +147,20 @@ impl Copier<'_> {
         Ok(entries)
     }
 
-    fn mode(&self, old: &Inode) -> u32 {
-        self.modes.get(&old.number).copied().unwrap_or(old.mode)
+    /// Gives an entry a private mode if it has become private since. Returns true if it did.
+    async fn keep_private(&mut self, old: &mut Inode) -> Result<bool> {
+        let Some(mode) = self.present.private_mode(self.past, old).await? else {
+            return Ok(false);
+        };
+        old.mode = mode;
+        self.kept_private.push(old.path());
+        Ok(true)
     }
 
     async fn inode(&self, old: &Inode, entry: Option<(i64, &str)>, number: i64) -> Result<()> {
         let new = NewInode {
             number,
-            mode: self.mode(old),
+            mode: old.mode,
             uid: old.uid,
             gid: old.gid,
             device: old.device,
@@ -192,7 +196,7 @@ impl Copier<'_> {
 
     async fn attributes(&self, old: &Inode, number: i64) -> Result<()> {
         let changes = Changes {
-            mode: Some(self.mode(old)),
+            mode: Some(old.mode),
             gid: old.gid,
             size: (!old.is_directory()).then_some(old.size),
             accessed: Some(old.accessed),

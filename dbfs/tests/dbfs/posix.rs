@@ -415,7 +415,7 @@ async fn a_restore_replaces_a_file_a_tree_or_the_root() {
             .await
             .unwrap();
         volume
-            .restore(&past, path, &Default::default(), &|_| {})
+            .restore(&past, path, &|_| {})
             .await
             .unwrap();
         let restored = volume.resolve("/d/f").await.unwrap();
@@ -438,7 +438,7 @@ async fn a_restore_replaces_a_file_a_tree_or_the_root() {
     let _session = Session::join(volume.clone(), "mount".into()).await.unwrap();
     let replaced = volume.resolve("/d").await.unwrap().number;
     volume
-        .restore(&past, "/d", &Default::default(), &|_| {})
+        .restore(&past, "/d", &|_| {})
         .await
         .unwrap();
     assert_eq!(code(volume.unlink(replaced, "f", false).await), "58P01");

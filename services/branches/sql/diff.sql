@@ -48,7 +48,7 @@ BEGIN
                                 AND e.old_row -> 'file_id' IS DISTINCT FROM e.new_row -> 'file_id'))));
     ELSIF in_name = 'fs.block_permit' THEN
         RETURN;  -- Its rows follow from those of fs.block_claim.
-    ELSIF dbos_branch.is_of_blocks(in_name) OR in_name = 'fs.xattr' THEN
+    ELSIF dbos_branch.is_of_blocks(in_name) OR in_name IN ('fs.xattr', 'fs.made_private') THEN
         RETURN QUERY
         SELECT d.key FROM dbos_branch_diff(in_branch, in_table, false) d
         LEFT JOIN dbos_branch.inodes(in_branch) i ON i.inode = coalesce(d.key ->> 'file_id', d.key ->> 'inode')

@@ -5,11 +5,12 @@ use std::fmt;
 use serde_json::{Value, json};
 
 /// The conflict of such a row repeats that of its file.
-const BLOCK_TABLES: [&str; 4] = [
+const FILE_TABLES: [&str; 5] = [
     "public.localized_file",
     "public.parallel_file",
     "fs.block_claim",
     "fs.block_permit",
+    "fs.made_private",
 ];
 
 /// A JSON object with `database`, `table`, `key` and `reason`, and for a file with `user` and `path`.
@@ -32,7 +33,7 @@ impl Conflict {
         let mut all: Vec<Self> = rows.into_iter().map(Self::new).collect();
         if all.iter().any(|one| one.text("path").starts_with('/')) {
             all.retain(|one| {
-                !BLOCK_TABLES.contains(&one.text("table")) && !one.text("path").starts_with('~')
+                !FILE_TABLES.contains(&one.text("table")) && !one.text("path").starts_with('~')
             });
         }
         all

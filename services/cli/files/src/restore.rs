@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use cli_console::exit::tell;
 use cli_console::output::{late_spinner, report};
 use cli_console::{TargetArgs, confirm};
-use dbfs::posix::{Inode, Version, Volume};
+use dbfs::posix::{Inode, Restored, Version, Volume};
 use dbos_operation::{Failure, Result};
 use serde_json::json;
 
@@ -16,39 +16,13 @@ use crate::shown;
 /// The most paths of each kind that are printed as text.
 const SHOWN_MAX: usize = 100;
 
-/// The paths whose present state a restore discards, and the modes that it must not discard.
+/// The paths whose present state a restore discards.
 #[derive(Default)]
 struct Losses {
     /// Entries that were added since.
     removed: Vec<String>,
     /// Files whose content has changed since.
     replaced: Vec<String>,
-    /// Entries that have become private since.
-    private: Vec<String>,
-    /// The modes that these get, by their earlier inode numbers.
-    modes: HashMap<i64, u32>,
-}
-
-impl Losses {
-    /// The group and the others keep the permissions that they have at both times.
-    fn keep_private(&mut self, then: &Inode, now: &Inode) {
-        if is_private(then) || then.file_type() != now.file_type() {
-            return;
-        }
-        let mode = then.mode & (now.mode | !0o077);
-        if self.modes.insert(then.number, mode).is_none() {
-            self.private.push(then.path());
-        }
-    }
-}
-
-/// As `fs.is_private`.
-fn is_private(entry: &Inode) -> bool {
-    if entry.is_directory() {
-        entry.mode & 0o050 != 0o050 && entry.mode & 0o005 != 0o005
-    } else {
-        entry.mode & 0o044 == 0
-    }
 }
 
 pub async fn restore(volume: &Volume, args: &RestoreArgs, target: &TargetArgs) -> Result<()> {
@@ -89,12 +63,9 @@ async fn restore_from(
     let Losses {
         removed,
         replaced,
-        private,
-        modes,
     } = losses(volume, past, path, top).await?;
-    list("remove", &removed);
-    list("replace", &replaced);
-    list("keep private", &private);
+    list("to remove", &removed);
+    list("to replace", &replaced);
     if !(args.yes || removed.is_empty() && replaced.is_empty()) {
         let action = format!(
             "restore {}, which removes {} and replaces {} of its present entries",
@@ -106,10 +77,11 @@ async fn restore_from(
     }
     let progress = Progress::new("copied");
     let restored = volume
-        .restore(past, path, &modes, &|bytes| progress.add(0, bytes as u64))
+        .restore(past, path, &|bytes| progress.add(0, bytes as u64))
         .await;
     drop(progress);
-    let entries = restored?;
+    let Restored { entries, kept_private } = restored?;
+    list("kept private", &kept_private);
     let noun = if entries == 1 { "entry" } else { "entries" };
     let text = format!("{} restored: {entries} {noun}", shown(path));
     let json = json!({
@@ -117,7 +89,7 @@ async fn restore_from(
         "entries": entries,
         "removed": removed,
         "replaced": replaced,
-        "kept_private": private,
+        "kept_private": kept_private,
     });
     report(args.json, json, text);
     Ok(())
@@ -138,17 +110,6 @@ async fn losses(volume: &Volume, past: &Volume, path: &str, top: Inode) -> Resul
             }
             Some(_) => {}
         }
-        if is_private(&now) {
-            if let Some(then) = &then {
-                losses.keep_private(then, &now);
-            }
-            // It may have had another name.
-            if then.as_ref().is_none_or(|then| then.number != now.number)
-                && let Some(renamed) = past.inode(now.number).await?
-            {
-                losses.keep_private(&renamed, &now);
-            }
-        }
         if !now.is_directory() {
             continue;
         }
@@ -165,11 +126,11 @@ async fn losses(volume: &Volume, past: &Volume, path: &str, top: Inode) -> Resul
     Ok(losses)
 }
 
-fn list(verb: &str, paths: &[String]) {
+fn list(label: &str, paths: &[String]) {
     for path in paths.iter().take(SHOWN_MAX) {
-        tell(format!("to {verb}: {}", shown(path)));
+        tell(format!("{label}: {}", shown(path)));
     }
     if paths.len() > SHOWN_MAX {
-        tell(format!("to {verb}: {} more", paths.len() - SHOWN_MAX));
+        tell(format!("{label}: {} more", paths.len() - SHOWN_MAX));
     }
 }

@@ -135,4 +135,26 @@ async fn a_revoked_share_closes_the_past_and_stays_revoked_in_a_rollback() {
     let restored: Value = restored.parse().unwrap();
     assert_eq!(restored["kept_private"], json!(["/secret"]));
     assert_eq!(counts(&bob).await, "11101");
+
+    // So does a move into a private directory, unless the entry has left it again.
+    for line in ["fs mkdir /hidden", "fs mkdir /shown"] {
+        as_ann(line);
+    }
+    let before = query(&admin, "SELECT stamp FROM dbos.clock").await;
+    for line in [
+        "fs mv /hidden /secret",
+        "fs mv /shown /secret",
+        "fs mv /secret/shown /",
+        "fs rm /secret/hidden",
+    ] {
+        as_ann(line);
+    }
+    let seen = "SELECT string_agg(name, ' ') FROM directory WHERE user_name = 'ann'";
+    for path in ["/hidden", "/shown"] {
+        as_ann(&format!("fs restore {path} --to {before}"));
+    }
+    assert_eq!(query(&bob, seen).await, "shown");
+    as_ann("fs rm /hidden");
+    home.dbos(&["cluster", "rollback", "--yes", "--to", &before]);
+    assert_eq!(query(&bob, seen).await, "shown");
 }

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::PathBuf;
 use std::process::Stdio;
 
 use rustix::io::Errno;
@@ -52,7 +53,53 @@ fn a_writer_whose_file_went_back_fails() {
     a_large_file_gets_no_zeros(&system, &mount);
     put_stores_no_part_of_its_input(&system);
     replaced_content_keeps_its_attributes(&system, &mount);
+    for go_back in [ways[0], ways[1], ways[3]] {
+        let files = PrivateLater::create(&mount);
+        let before = stamp(&system);
+        files.close_and_delete();
+        go_back(&before);
+        files.check_and_remove(&system);
+    }
     system.check();
+}
+
+/// The directory `/d`, some of whose entries are made private and then deleted.
+struct PrivateLater(PathBuf);
+
+impl PrivateLater {
+    const FILES: [&str; 5] = ["open", "reopened", "closed", "renamed", "replaced"];
+
+    fn create(mount: &Mount) -> Self {
+        let top = mount.join("d");
+        fs::create_dir_all(top.join("folder")).unwrap();
+        set_mode(top.join("folder"), 0o755);
+        for name in Self::FILES {
+            fs::write(top.join(name), name).unwrap();
+            set_mode(top.join(name), 0o644);
+        }
+        Self(top)
+    }
+
+    fn close_and_delete(&self) {
+        let path = |name: &str| self.0.join(name);
+        fs::rename(path("renamed"), path("other")).unwrap();
+        fs::write(path("new"), "new").unwrap();
+        set_mode(path("new"), 0o644);
+        fs::rename(path("new"), path("replaced")).unwrap();
+        for name in ["reopened", "closed", "other", "replaced"] {
+            set_mode(path(name), 0o600);
+        }
+        set_mode(path("reopened"), 0o644);
+        set_mode(path("folder"), 0o700);
+        fs::remove_dir_all(&self.0).unwrap();
+    }
+
+    fn check_and_remove(self, system: &FileSystem) {
+        let mode = |name: &str| fs::metadata(self.0.join(name)).unwrap().mode() & 0o7777;
+        assert_eq!(Self::FILES.map(mode), [0o644, 0o644, 0o600, 0o600, 0o600]);
+        assert_eq!(mode("folder"), 0o700);
+        system.run(&["rm", "-r", "/d"]);
+    }
 }
 
 fn descriptors_are_stale_and_new_ones_work(

@@ -23,9 +23,13 @@ pub async fn roll_back(
     restores_access: bool,
 ) -> Result<RollbackProgress> {
     let node = any_running(spec)?;
+    let mut tables = with_block_claims(spec, to, tables).await?;
+    if !restores_access && needs_made_private(spec, to, &tables).await? {
+        tables.push("fs.made_private".to_owned());
+    }
     let request = &RollBack {
         time: to.to_owned(),
-        tables: with_block_claims(spec, to, tables).await?,
+        tables,
         restores_access,
     };
     // Another one by then, if that one has died.
@@ -52,15 +56,37 @@ pub async fn roll_back(
     Ok(progress)
 }
 
+fn has_public_table(tables: &[String], wanted: &str) -> bool {
+    tables.iter().any(|table| {
+        let name = table.to_lowercase().replace('"', "");
+        ["", "public.", "dbos.public."].contains(&name.strip_suffix(wanted).unwrap_or("?"))
+    })
+}
+
+/// True if the entries of files return, and some were made private. The rule of `fs.made_private`
+/// keeps those private, and runs only if that table returns too.
+async fn needs_made_private(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<bool> {
+    if !has_public_table(tables, "directory") {
+        return Ok(false);
+    }
+    let client = dbos_operation::db::connect(&spec.urls()).await?;
+    let now = "SELECT 1 FROM fs.made_private LIMIT 1";
+    if !matches!(client.query_opt(now, &[]).await, Ok(Some(_))) {
+        return Ok(false);
+    }
+    // The rollback would drop a table that is younger than the moment.
+    let moment = to.replace('\'', "''");
+    let then = format!("SELECT 1 FROM fs.made_private AS OF SYSTEM TIME '{moment}' LIMIT 1");
+    let error = client.query_opt(&then, &[]).await.err();
+    let code = error.as_ref().and_then(|error| error.code());
+    Ok(code.is_none_or(|code| code.code() != sqlstate::UNDEFINED_TABLE))
+}
+
 /// Adds the claims of direct writes, if the blocks of parallel files return to a moment that had one.
 /// Without its claim, nothing would delete an unrecorded block, and a later hole would show it.
 async fn with_block_claims(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<Vec<String>> {
-    let is_blocks = |table: &String| {
-        let name = table.to_lowercase().replace('"', "");
-        ["", "public.", "dbos.public."].contains(&name.strip_suffix("parallel_file").unwrap_or("?"))
-    };
     let mut tables = tables.to_vec();
-    if tables.iter().any(is_blocks) {
+    if has_public_table(&tables, "parallel_file") {
         let client = dbos_operation::db::connect(&spec.urls()).await?;
         let moment = to.replace('\'', "''");
         let sql = format!("SELECT 1 FROM fs.block_claim AS OF SYSTEM TIME '{moment}' LIMIT 1");

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use dbfs::FileSystem;
 use dbfs::posix::Volume;
-use dbos_operation::{Failure, Progress, Result, service};
+use dbos_operation::{Failure, Progress, Result, notify, service};
+use dbos_text::escape;
 use indicatif::HumanBytes;
 
 use crate::connection::Connection;
@@ -96,11 +97,14 @@ impl Plan {
             let done = total.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64;
             progress.update(format!("copying files: {}", HumanBytes(done)));
         };
-        let entries = target.restore_as(&source, top, &new, exists, &show).await?;
+        let restored = target.restore_as(&source, top, &new, exists, &show).await?;
+        for path in &restored.kept_private {
+            notify(format!("kept private: {}", escape::line(path)));
+        }
         Ok(Copied {
             restored_as: new,
             replaced: exists,
-            count: Count::Entries(entries),
+            count: Count::Entries(restored.entries),
         })
     }
 }
