@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use testkit::wait_until;
 
 use crate::harness::{
-    FileSystem, MIB, Mount, assert_errno, assert_same, names, pattern, read, set_mode, succeed,
+    FileSystem, MIB, Mount, assert_errno, assert_same, names, pattern, read, set_mode, succeed, text,
 };
 
 fn stamp(system: &FileSystem) -> String {
@@ -44,7 +44,7 @@ fn a_writer_whose_file_went_back_fails() {
     for flags in [&[][..], &["--write-back"]] {
         let mount = system.mount_with(flags);
         for go_back in ways {
-            descriptors_are_stale_and_new_ones_work(&system, &mount, go_back);
+            descriptors_are_stale_and_new_ones_work(&system, &mount, &|| stamp(&system), go_back);
         }
     }
     let mount = system.mount();
@@ -60,6 +60,37 @@ fn a_writer_whose_file_went_back_fails() {
         go_back(&before);
         files.check_and_remove(&system);
     }
+    system.check();
+}
+
+#[test]
+fn an_undo_and_a_partial_restore_stop_a_writer() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let dbos = |args: &[&str]| drop(succeed(system.cluster.command(args)));
+    dbos(&["up", "--no-dashboard"]);
+    let mount = system.mount();
+    let undo = |since: &str| {
+        dbos(&["provenance", "undo", "--yes", "--user", "dbos", "--since", since]);
+    };
+    let now = || system.sql("SELECT now()").remove(0);
+    descriptors_are_stale_and_new_ones_work(&system, &mount, &now, &undo);
+
+    let folder = tempfile::tempdir().unwrap();
+    let back_up = |name: &str| {
+        let backup = text(&folder.path().join(name)).to_owned();
+        dbos(&["backup", "create", &backup]);
+        backup
+    };
+    let restore = |backup: &str| dbos(&["backup", "restore", backup, "--path", "/d", "--replace"]);
+    descriptors_are_stale_and_new_ones_work(&system, &mount, &|| back_up("log"), &restore);
+
+    let files = PrivateLater::create(&mount);
+    let backup = back_up("private");
+    files.close_and_delete();
+    restore(&backup);
+    files.check_and_remove(&system);
     system.check();
 }
 
@@ -105,13 +136,14 @@ impl PrivateLater {
 fn descriptors_are_stale_and_new_ones_work(
     system: &FileSystem,
     mount: &Mount,
+    save: &dyn Fn() -> String,
     go_back: &dyn Fn(&str),
 ) {
     let path = mount.join("d/log");
     fs::create_dir(mount.join("d")).unwrap();
     let mut old = File::create(&path).unwrap();
     store(&old, b"one\n");
-    let before = stamp(system);
+    let before = save();
     store(&old, b"two\n");
     go_back(&before);
     assert_errno(old.write_all(b"three\n"), Errno::STALE);
