@@ -11,7 +11,8 @@
 --
 -- A rollback can remove blocks that are not recorded yet, and leave their claim. So before a writer
 -- records an extension, it marks the claim (fs.mark_claim) and then looks for its blocks. A later
--- rollback that removes them also removes the mark (fs.record_marked_extension).
+-- rollback that removes them also removes the mark (fs.record_marked_extension). Each record leaves a
+-- new mark, which serves the next write if that one's blocks were stored before the record was sent.
 --
 -- Any other change of the file's content or size ends its claims first (fs.end_claims). That deletes
 -- the unrecorded blocks, so no hole shows them. It also deletes the permits, so a late block is
@@ -162,7 +163,7 @@ BEGIN
     SELECT * INTO f FROM fs.lock_content(in_home, in_user, in_inode, in_mount);
     first := (in_start + f.block_size - 1) / f.block_size;
     next := (in_stop + f.block_size - 1) / f.block_size;
-    UPDATE fs.block_claim SET first_unrecorded = next, used_at = now()
+    UPDATE fs.block_claim SET first_unrecorded = next, used_at = greatest(now(), used_at + interval '1 microsecond')
         WHERE home = in_home AND user_name = in_user AND inode = in_inode AND claim_id = in_claim
           AND first_unrecorded = first AND f.size = in_start;
     IF NOT FOUND THEN
@@ -202,20 +203,22 @@ BEGIN
 END
 $$;
 
--- As fs.record_extension. Also returns false unless the claim has the mark in_mark.
+-- As fs.record_extension, if the claim has the mark in_mark. Returns its next mark, or NULL in place of false.
 CREATE OR REPLACE FUNCTION fs.record_marked_extension(in_home int8, in_user text, in_inode int8, in_mount int8,
                                                       in_claim int8, in_start int8, in_stop int8, in_head bytea,
                                                       in_written timestamptz, in_drops_capability bool,
                                                       in_drops_set_id bool, in_mark timestamptz)
-RETURNS bool LANGUAGE plpgsql AS $$
+RETURNS timestamptz LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM 1 FROM fs.block_claim
         WHERE home = in_home AND user_name = in_user AND inode = in_inode AND claim_id = in_claim AND used_at = in_mark;
     IF NOT FOUND THEN
-        RETURN false;
+        RETURN NULL;
+    ELSIF NOT fs.record_extension(in_home, in_user, in_inode, in_mount, in_claim, in_start, in_stop, in_head, in_written,
+                                  in_drops_capability, in_drops_set_id) THEN
+        RETURN NULL;
     END IF;
-    RETURN fs.record_extension(in_home, in_user, in_inode, in_mount, in_claim, in_start, in_stop, in_head, in_written,
-                               in_drops_capability, in_drops_set_id);
+    RETURN greatest(now(), in_mark + interval '1 microsecond');
 END
 $$;
 

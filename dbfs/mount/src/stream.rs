@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dbfs::Kind;
-use dbfs::posix::{BlockClaim, Volume};
+use dbfs::posix::{BlockClaim, Extension, Mark, Volume};
 use fuser::asynchronous::Result;
 use tokio::sync::oneshot;
 
@@ -38,6 +38,8 @@ const PAUSE: Duration = Duration::from_secs(10);
 pub(crate) struct Stream {
     tail: Option<Tail>,
     paused_until: Option<Instant>,
+    /// What the last record has left in its claim.
+    mark: Option<Mark>,
     /// Reports whether the newest buffer of the run was stored.
     newest: Option<oneshot::Receiver<bool>>,
 }
@@ -159,13 +161,14 @@ impl State {
             let data = Bytes::from_owner(OnlyWrite(Arc::clone(buffer)));
             is_put = (volume.put_blocks(claim, *offset, &data)).await;
         }
+        let put_at = Instant::now();
         if let Some(predecessor) = sent.predecessor.take()
             && predecessor.await != Ok(true)
         {
             return Ok(false);
         }
         if let Some(position) = sent.position {
-            if is_put && self.record(file, buffer, position).await? {
+            if is_put && self.record(file, buffer, position, put_at).await? {
                 return Ok(true);
             }
             let mut stream = lock(&file.stream);
@@ -192,20 +195,29 @@ impl State {
         Some(position)
     }
 
-    async fn record(&self, file: &OpenFile, buffer: &Buffer, position: Position) -> Result<bool> {
+    /// The buffer's blocks were stored before `put_at`.
+    async fn record(&self, file: &OpenFile, buffer: &Buffer, position: Position, put_at: Instant) -> Result<bool> {
         let Some(effects) = buffer.effects() else {
             return Ok(false);
         };
         file.check_fresh()?;
         let fence = lock(&file.locks).fence();
         let Position { claim, offset } = position;
-        let data = &buffer.writes[0].data;
+        let mark = lock(&file.stream).mark.take();
+        let extension = Extension {
+            claim: &claim,
+            offset,
+            data: &buffer.writes[0].data,
+            mark: mark.filter(|mark| mark.follows(put_at)),
+        };
         let record = |volume: Volume| async move {
             volume
-                .record_extension(&claim, offset, data, effects, fence, &file.history)
+                .record_extension(extension, effects, fence, &file.history)
                 .await
         };
-        self.note_stored(file, self.changing(file.number, record).await)
+        let mark = self.note_stored(file, self.changing(file.number, record).await)?;
+        lock(&file.stream).mark = mark;
+        Ok(mark.is_some())
     }
 
     /// Ends the claim on a file, unless its buffers are on their way.

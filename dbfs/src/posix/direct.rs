@@ -2,7 +2,7 @@
 //! protocol.
 
 use std::collections::BTreeMap;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use bytes::Bytes;
 use dbos_client::{Client, Params, PartitionKey, Result, field, first_field};
@@ -32,6 +32,31 @@ impl BlockClaim {
     /// The permit in the partition of a block's key.
     fn permit(&self, key: i64) -> i64 {
         (PartitionKey::Int(key).slot() % self.permits).into()
+    }
+}
+
+/// A write at the end of a file, whose blocks [`Volume::put_blocks`] has stored.
+#[derive(Clone, Copy, Debug)]
+pub struct Extension<'a> {
+    pub claim: &'a BlockClaim,
+    pub offset: i64,
+    pub data: &'a [u8],
+    /// The mark of the previous record, if that [follows](Mark::follows) these blocks. It saves a
+    /// transaction.
+    pub mark: Option<Mark>,
+}
+
+/// What a record has written into its claim. A rollback to an earlier moment removes it.
+#[derive(Clone, Copy, Debug)]
+pub struct Mark {
+    value: SystemTime,
+    requested: Instant,
+}
+
+impl Mark {
+    /// True if the mark was written after `moment`.
+    pub fn follows(&self, moment: Instant) -> bool {
+        self.requested > moment
     }
 }
 
@@ -135,24 +160,26 @@ impl Volume {
         stored.await?.field(0, 0)
     }
 
-    /// Makes a write at the end of the file visible, after [`Self::put_blocks`]. The last arguments
-    /// are those of [`Self::write_buffered`]. False if the caller must call that instead.
+    /// Makes an extension visible. The other arguments are those of [`Self::write_buffered`]. None if
+    /// the caller must call that instead.
     pub async fn record_extension(
         &self,
-        claim: &BlockClaim,
-        offset: i64,
-        data: &[u8],
+        extension: Extension<'_>,
         effects: WriteEffects,
         fence: Option<i64>,
         history: &History,
-    ) -> Result<bool> {
+    ) -> Result<Option<Mark>> {
+        let Extension { claim, offset, data, mark } = extension;
         let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
         let stop = offset + data.len() as i64;
-        let of_claim: Params<'_> = &[&claim.inode, &claim.id];
-        let marked = self.retrying_on(&full, || self.call("mark_claim", of_claim));
-        let mark: Option<SystemTime> = first_field(&marked.await?)?;
+        let mut mark = mark.map(|mark| mark.value);
+        if mark.is_none() {
+            let of_claim: Params<'_> = &[&claim.inode, &claim.id];
+            let marked = self.retrying_on(&full, || self.call("mark_claim", of_claim));
+            mark = first_field(&marked.await?)?;
+        }
         if mark.is_none() || !self.has_blocks(claim, offset, stop).await? {
-            return Ok(false);
+            return Ok(None);
         }
         let args: Params<'_> = &[
             &claim.inode,
@@ -167,12 +194,13 @@ impl Volume {
             &mark,
         ];
         let record = || self.call_after(history, "record_marked_extension", args);
+        let requested = Instant::now();
         let (old, row) = self.retrying_on(&full, record).await?;
-        let is_recorded = field(&row, 2)?;
-        if is_recorded {
-            history.note_write(old, stop);
-        }
-        Ok(is_recorded)
+        let Some(value) = field::<Option<SystemTime>>(&row, 2)? else {
+            return Ok(None);
+        };
+        history.note_write(old, stop);
+        Ok(Some(Mark { value, requested }))
     }
 
     /// True if what [`Self::put_blocks`] has stored is still there. Each partition has stored its

@@ -32,7 +32,7 @@ pub use batch::{NameChange, Unstored};
 pub use check::{Problem, check};
 pub(crate) use content::check_size;
 pub use content::{Content, FILE_SIZE_MAX, Write, WriteEffects};
-pub use direct::{BlockClaim, end_idle_claims};
+pub use direct::{BlockClaim, Extension, Mark, end_idle_claims};
 pub use entries::{NewInode, Rename};
 pub use history::{History, Version};
 pub use inode::{Changes, Inode, ROOT};

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use dbfs::posix::{BlockClaim, Changes, History, Session, Volume, WriteEffects};
+use dbfs::posix::{BlockClaim, Changes, Extension, History, Mark, Session, Volume, WriteEffects};
 use dbfs::{FileSystem, Kind, NewUser, Tree};
 use dbos_client::{Client, first_field};
 use testkit::sql::query;
@@ -71,12 +71,18 @@ async fn installed(engine: &Engine) -> Client {
 }
 
 async fn record(volume: &Volume, claim: &BlockClaim, offset: i64) -> dbos_client::Result<bool> {
+    let recorded = record_with(volume, claim, offset, None).await?;
+    Ok(recorded.is_some())
+}
+
+async fn record_with(volume: &Volume, claim: &BlockClaim, offset: i64, mark: Option<Mark>) -> dbos_client::Result<Option<Mark>> {
     let effects = WriteEffects {
         written: SystemTime::now(),
         drops_capability: false,
         drops_set_id: false,
     };
-    (volume.record_extension(claim, offset, &NEW, effects, None, &History::default())).await
+    let extension = Extension { claim, offset, data: &NEW, mark };
+    volume.record_extension(extension, effects, None, &History::default()).await
 }
 
 #[tokio::test]
@@ -251,9 +257,10 @@ async fn a_quota_and_an_expired_mount_refuse_the_record() {
             drops_capability: false,
             drops_set_id: false,
         };
+        let extension = Extension { claim: &claim, offset: 40, data: &NEW, mark: None };
         let fenced = file
             .volume
-            .record_extension(&claim, 40, &NEW, effects, Some(77), &History::default())
+            .record_extension(extension, effects, Some(77), &History::default())
             .await;
         assert_eq!(fenced.unwrap_err().sqlstate(), Some("FS005"));
         let quota = "SELECT fs.set_quota(home, user_name, 100) FROM fs_user";
@@ -391,6 +398,16 @@ async fn writers_notice_what_a_rollback_has_taken() {
         client.script(&lose_blocks).await.unwrap();
         assert!(!record(&file.volume, &claim, 40).await.unwrap());
         assert_eq!(file.content().await, OLD);
+
+        // The mark of one record serves the next, unless a rollback has taken it.
+        for offset in [40, 240, 440] {
+            assert!(file.volume.put_blocks(&claim, offset, &NEW_BYTES).await);
+        }
+        let record_at = |offset, mark| record_with(&file.volume, &claim, offset, mark);
+        let first = record_at(40, None).await.unwrap().unwrap();
+        let second = record_at(240, Some(first)).await.unwrap().unwrap();
+        assert!(record_at(440, Some(first)).await.unwrap().is_none());
+        assert!(record_at(440, Some(second)).await.unwrap().is_some());
 
         let mut writer = file.tree.block_writer("/f").await.unwrap();
         writer.write(1, vec![1].into()).await.unwrap();

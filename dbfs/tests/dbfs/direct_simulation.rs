@@ -8,7 +8,7 @@
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use dbfs::posix::{BlockClaim, Changes, History, Volume, WriteEffects};
+use dbfs::posix::{BlockClaim, Changes, Extension, History, Volume, WriteEffects};
 use dbfs::{FileSystem, Kind, NewUser, Tree};
 use dbos_client::{Client, first_field};
 use rand::rngs::StdRng;
@@ -175,15 +175,9 @@ impl Simulation {
                 drops_set_id: false,
             };
             let history = History::default();
-            let record = self.volume.record_extension(
-                &writer.claim,
-                offset as i64,
-                &data,
-                effects,
-                None,
-                &history,
-            );
-            if record.await.unwrap() {
+            let extension = Extension { claim: &writer.claim, offset: offset as i64, data: &data, mark: None };
+            let record = self.volume.record_extension(extension, effects, None, &history);
+            if record.await.unwrap().is_some() {
                 self.model.resize(offset, 0);
                 self.model.extend(data);
                 self.records += 1;
