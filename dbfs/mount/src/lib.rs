@@ -86,6 +86,8 @@ pub struct Mount {
 pub struct Options {
     /// Lets other Unix users in.
     pub allow_other: bool,
+    /// Linux refuses changes. The mount still takes locks and keeps files open, if its volume may write.
+    pub read_only: bool,
     /// Collects new files and directories. They are durable after an fsync, or a moment later.
     pub write_back: bool,
     /// All files appear to have this user and group, and new ones are stored without.
@@ -120,9 +122,10 @@ impl Mount {
         options: Options,
     ) -> io::Result<Self> {
         let path = mountpoint::prepare(directory)?;
-        let is_read_only = volume.is_read_only();
+        let is_read_only = options.read_only || volume.is_read_only();
         let state = join(volume, top, id, &path, options).await?;
-        match Unserved::new(path, options.allow_other, is_read_only).await {
+        let has_local_locks = state.session.is_none();
+        match Unserved::new(path, options.allow_other, is_read_only, has_local_locks).await {
             Ok(unserved) => Ok(unserved.serve(state)),
             Err(error) => {
                 let _ = state.leave().await;
@@ -179,8 +182,11 @@ async fn join(
     let session = if volume.is_read_only() {
         None
     } else {
-        let joined = Session::join_as(volume.clone(), id, description).await;
-        Some(joined.map_err(io::Error::other)?)
+        match Session::join_as(volume.clone(), id, description).await {
+            // The role or the database allows no write.
+            Err(error) if options.read_only && error.sqlstate() == Some(sqlstate::READ_ONLY_SQL_TRANSACTION) => None,
+            joined => Some(joined.map_err(io::Error::other)?),
+        }
     };
     let records_reads = volume.records_reads().await.map_err(io::Error::other)?;
     let (recalls, recalled) = hook();

@@ -24,7 +24,7 @@ use crate::{Mount, Options, join, mountpoint, start_tasks};
 /// What the handlers of requests learn after they are created.
 #[derive(Default)]
 struct Late {
-    is_read_only: bool,
+    has_local_locks: bool,
     capabilities: OnceLock<InitFlags>,
     state: OnceLock<Arc<State>>,
 }
@@ -52,8 +52,8 @@ impl LateState {
         wanted |= InitFlags::FUSE_DO_READDIRPLUS;
         // A default access control list takes the place of the umask.
         wanted |= InitFlags::FUSE_POSIX_ACL | InitFlags::FUSE_DONT_MASK;
-        // A read-only mount cannot store locks, so Linux keeps them locally.
-        if !self.0.is_read_only {
+        // Linux keeps the locks of a mount that may not store them.
+        if !self.0.has_local_locks {
             wanted |= InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS;
         }
         let lacking = |flags| io::Error::other(format!("this kernel's FUSE lacks {flags:?}"));
@@ -81,16 +81,17 @@ pub struct Unserved {
 impl Unserved {
     /// Mounts `directory` for reading and writing. `allow_other` lets other Unix users in.
     pub async fn mount(directory: &Path, allow_other: bool) -> io::Result<Self> {
-        Self::new(mountpoint::prepare(directory)?, allow_other, false).await
+        Self::new(mountpoint::prepare(directory)?, allow_other, false, false).await
     }
 
     pub(crate) async fn new(
         path: PathBuf,
         allow_other: bool,
         is_read_only: bool,
+        has_local_locks: bool,
     ) -> io::Result<Self> {
         let late = Arc::new(Late {
-            is_read_only,
+            has_local_locks,
             ..Late::default()
         });
         let adapter = Shortcut::new(LateState(Arc::clone(&late)));

@@ -126,9 +126,6 @@ impl Tree {
         if let Some(time) = &args.as_of {
             volume = crate::restore::earlier(&volume, time).await?;
         }
-        if args.read_only {
-            volume = volume.read_only();
-        }
         let top = volume.resolve(&args.subdirectory).await?;
         if !top.is_directory() {
             let path = crate::shown(&args.subdirectory);
@@ -146,6 +143,7 @@ impl Tree {
 fn options(args: &MountArgs) -> Options {
     Options {
         allow_other: args.allow_other,
+        read_only: args.read_only,
         write_back: args.write_back,
         owner: args.owner,
         observes: args.print_inputs,

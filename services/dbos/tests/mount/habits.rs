@@ -46,6 +46,11 @@ fn a_subdirectory_is_mounted_and_followed(system: &FileSystem) {
     let reading = system.mount_with(&["--subdirectory", "/moved", "--read-only"]);
     assert_eq!(read(reading.join("g")), "inside");
     assert_errno(fs::write(reading.join("g"), ""), Errno::ROFS);
+    let reader = fs::File::open(reading.join("g")).unwrap();
+    reader.lock_shared().unwrap();
+    assert!(fs::File::open(part.join("g")).unwrap().try_lock().is_err());
+    fs::remove_file(part.join("g")).unwrap();
+    assert_eq!(std::io::read_to_string(reader).unwrap(), "inside");
     let point = MountPoint::new();
     for (top, cause) in [("/outside", "not a directory"), ("/none", "no such file")] {
         let refusal = system.refuse(&["mount", text(&point.path()), "--subdirectory", top]);
