@@ -16,8 +16,13 @@ use rustix::process::{
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
 
-/// A running command. Dropping it kills its process group.
-pub struct Handler(Child);
+use super::group_guard::GroupGuard;
+
+/// A running command. Its process group is killed when this is dropped, or when the consumer dies.
+pub struct Handler {
+    child: Child,
+    guard: Option<GroupGuard>,
+}
 
 impl Handler {
     pub fn start(
@@ -41,26 +46,33 @@ impl Handler {
         target.pass_to(command.as_std_mut());
         die_with_consumer(&mut command);
         dbos_operation::inherited::pass_open_files(command.as_std_mut());
-        command.spawn().map(Self)
+        let mut handler = Self {
+            child: command.spawn()?,
+            guard: None,
+        };
+        handler.guard = handler.child.id().map(GroupGuard::new).transpose()?;
+        Ok(handler)
     }
 
     /// Waits for the command. The output is that for a request, cut one byte beyond the limit.
     pub async fn finish(&mut self) -> io::Result<(ExitStatus, Vec<u8>)> {
         let mut output = Vec::new();
-        if let Some(stdout) = self.0.stdout.take() {
+        if let Some(stdout) = self.child.stdout.take() {
             stdout
                 .take(PAYLOAD_BYTES_MAX as u64 + 1)
                 .read_to_end(&mut output)
                 .await?;
         }
-        Ok((self.0.wait().await?, output))
+        let status = self.child.wait().await?;
+        self.guard = None;
+        Ok((status, output))
     }
 }
 
 impl Drop for Handler {
     fn drop(&mut self) {
         // The child has an id only until it is reaped, so the id cannot belong to another process.
-        if let Some(group) = self.0.id().and_then(|id| Pid::from_raw(id as i32)) {
+        if let Some(group) = self.child.id().and_then(|id| Pid::from_raw(id as i32)) {
             let _ = kill_process_group(group, Signal::KILL);
         }
     }
@@ -102,7 +114,8 @@ fn input(payload: &[u8]) -> io::Result<File> {
     Ok(file)
 }
 
-/// A command that outlived its consumer would run beside the next delivery of its message.
+/// A command that outlived its consumer would run beside the next delivery of its message. This
+/// covers the time until the command has its [`GroupGuard`].
 #[allow(
     unsafe_code,
     reason = "stable Rust has no safe way to set a parent-death signal"

@@ -4,6 +4,7 @@ mod access;
 pub mod args;
 mod atomic;
 mod consume;
+mod group_guard;
 mod handler;
 mod losses;
 pub mod payload;

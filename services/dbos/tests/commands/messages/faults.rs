@@ -88,11 +88,24 @@ fn check_order(sh: &Shell, key: &str, last: usize) {
     }
 }
 
+/// They would run beside the next delivery of the message.
+fn a_killed_consumer_leaves_no_children(sh: &Shell) {
+    sh.ok("dbos queue create slow; dbos queue send slow text");
+    let command = "flock held sh -c \"echo > started; sleep 600\"; true";
+    let consumer = sh.start(&format!("dbos queue consume slow -- '{command}'"));
+    wait_until("the command runs", || !sh.read("started").is_empty());
+    drop(consumer);
+    wait_until("its children have ended", || {
+        sh.run("flock --nonblock held true").code == Some(0)
+    });
+}
+
 fn survive(rounds: usize) {
     let sh = Shell::new(3);
     sh.ok(&format!(
         "dbos queue create work {SETTINGS}; dbos queue create payments {SETTINGS}"
     ));
+    a_killed_consumer_leaves_no_children(&sh);
     let port = sh.0.port();
     let hosts = format!(
         "127.0.0.1:{port},127.0.0.1:{},127.0.0.1:{}",
