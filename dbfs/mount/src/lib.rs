@@ -184,7 +184,12 @@ async fn join(
     } else {
         match Session::join_as(volume.clone(), id, description).await {
             // The role or the database allows no write.
-            Err(error) if options.read_only && error.sqlstate() == Some(sqlstate::READ_ONLY_SQL_TRANSACTION) => None,
+            Err(error)
+                if options.read_only
+                    && error.sqlstate() == Some(sqlstate::READ_ONLY_SQL_TRANSACTION) =>
+            {
+                None
+            }
             joined => Some(joined.map_err(io::Error::other)?),
         }
     };

@@ -196,7 +196,13 @@ impl State {
     }
 
     /// The buffer's blocks were stored before `put_at`.
-    async fn record(&self, file: &OpenFile, buffer: &Buffer, position: Position, put_at: Instant) -> Result<bool> {
+    async fn record(
+        &self,
+        file: &OpenFile,
+        buffer: &Buffer,
+        position: Position,
+        put_at: Instant,
+    ) -> Result<bool> {
         let Some(effects) = buffer.effects() else {
             return Ok(false);
         };

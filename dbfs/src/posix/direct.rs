@@ -169,7 +169,12 @@ impl Volume {
         fence: Option<i64>,
         history: &History,
     ) -> Result<Option<Mark>> {
-        let Extension { claim, offset, data, mark } = extension;
+        let Extension {
+            claim,
+            offset,
+            data,
+            mark,
+        } = extension;
         let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
         let stop = offset + data.len() as i64;
         let mut mark = mark.map(|mark| mark.value);

@@ -75,14 +75,26 @@ async fn record(volume: &Volume, claim: &BlockClaim, offset: i64) -> dbos_client
     Ok(recorded.is_some())
 }
 
-async fn record_with(volume: &Volume, claim: &BlockClaim, offset: i64, mark: Option<Mark>) -> dbos_client::Result<Option<Mark>> {
+async fn record_with(
+    volume: &Volume,
+    claim: &BlockClaim,
+    offset: i64,
+    mark: Option<Mark>,
+) -> dbos_client::Result<Option<Mark>> {
     let effects = WriteEffects {
         written: SystemTime::now(),
         drops_capability: false,
         drops_set_id: false,
     };
-    let extension = Extension { claim, offset, data: &NEW, mark };
-    volume.record_extension(extension, effects, None, &History::default()).await
+    let extension = Extension {
+        claim,
+        offset,
+        data: &NEW,
+        mark,
+    };
+    volume
+        .record_extension(extension, effects, None, &History::default())
+        .await
 }
 
 #[tokio::test]
@@ -257,7 +269,12 @@ async fn a_quota_and_an_expired_mount_refuse_the_record() {
             drops_capability: false,
             drops_set_id: false,
         };
-        let extension = Extension { claim: &claim, offset: 40, data: &NEW, mark: None };
+        let extension = Extension {
+            claim: &claim,
+            offset: 40,
+            data: &NEW,
+            mark: None,
+        };
         let fenced = file
             .volume
             .record_extension(extension, effects, Some(77), &History::default())

@@ -175,8 +175,15 @@ impl Simulation {
                 drops_set_id: false,
             };
             let history = History::default();
-            let extension = Extension { claim: &writer.claim, offset: offset as i64, data: &data, mark: None };
-            let record = self.volume.record_extension(extension, effects, None, &history);
+            let extension = Extension {
+                claim: &writer.claim,
+                offset: offset as i64,
+                data: &data,
+                mark: None,
+            };
+            let record = self
+                .volume
+                .record_extension(extension, effects, None, &history);
             if record.await.unwrap().is_some() {
                 self.model.resize(offset, 0);
                 self.model.extend(data);

@@ -414,10 +414,7 @@ async fn a_restore_replaces_a_file_a_tree_or_the_root() {
             .mkdir(&format!("/d/added{}", path.len()))
             .await
             .unwrap();
-        volume
-            .restore(&past, path, &|_| {})
-            .await
-            .unwrap();
+        volume.restore(&past, path, &|_| {}).await.unwrap();
         let restored = volume.resolve("/d/f").await.unwrap();
         assert_eq!(
             volume.read(&restored, 0, 3).await.unwrap(),
@@ -437,10 +434,7 @@ async fn a_restore_replaces_a_file_a_tree_or_the_root() {
     // A session keeps the replaced tree from being deleted at once.
     let _session = Session::join(volume.clone(), "mount".into()).await.unwrap();
     let replaced = volume.resolve("/d").await.unwrap().number;
-    volume
-        .restore(&past, "/d", &|_| {})
-        .await
-        .unwrap();
+    volume.restore(&past, "/d", &|_| {}).await.unwrap();
     assert_eq!(code(volume.unlink(replaced, "f", false).await), "58P01");
     let late = NewInode {
         number: fresh_number(),

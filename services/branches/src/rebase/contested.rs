@@ -127,7 +127,10 @@ impl Contested {
                     omit("public.parallel_file", json!({"file_id": inode}));
                     omit("fs.block_claim", json!({"user_name": user, "inode": inode}));
                     omit("fs.block_permit", json!({"inode": inode}));
-                    omit("fs.made_private", json!({"user_name": user, "file_id": inode}));
+                    omit(
+                        "fs.made_private",
+                        json!({"user_name": user, "file_id": inode}),
+                    );
                 }
             }
         }

@@ -60,10 +60,7 @@ async fn restore_from(
             shown(path)
         )));
     };
-    let Losses {
-        removed,
-        replaced,
-    } = losses(volume, past, path, top).await?;
+    let Losses { removed, replaced } = losses(volume, past, path, top).await?;
     list("to remove", &removed);
     list("to replace", &replaced);
     if !(args.yes || removed.is_empty() && replaced.is_empty()) {
@@ -80,7 +77,10 @@ async fn restore_from(
         .restore(past, path, &|bytes| progress.add(0, bytes as u64))
         .await;
     drop(progress);
-    let Restored { entries, kept_private } = restored?;
+    let Restored {
+        entries,
+        kept_private,
+    } = restored?;
     list("kept private", &kept_private);
     let noun = if entries == 1 { "entry" } else { "entries" };
     let text = format!("{} restored: {entries} {noun}", shown(path));

@@ -10,7 +10,8 @@ use rustix::io::Errno;
 use testkit::wait_until;
 
 use crate::harness::{
-    FileSystem, MIB, Mount, assert_errno, assert_same, names, pattern, read, set_mode, succeed, text,
+    FileSystem, MIB, Mount, assert_errno, assert_same, names, pattern, read, set_mode, succeed,
+    text,
 };
 
 fn stamp(system: &FileSystem) -> String {
@@ -72,7 +73,15 @@ fn an_undo_and_a_partial_restore_stop_a_writer() {
     dbos(&["up", "--no-dashboard"]);
     let mount = system.mount();
     let undo = |since: &str| {
-        dbos(&["provenance", "undo", "--yes", "--user", "dbos", "--since", since]);
+        dbos(&[
+            "provenance",
+            "undo",
+            "--yes",
+            "--user",
+            "dbos",
+            "--since",
+            since,
+        ]);
     };
     let now = || system.sql("SELECT now()").remove(0);
     descriptors_are_stale_and_new_ones_work(&system, &mount, &now, &undo);
