@@ -80,7 +80,7 @@ const NO_EFFECT: &str = "rolled back: no statement took effect";
 fn check_all(database: &Database) {
     an_error_names_its_line_and_rolls_the_script_back(database);
     an_error_tells_which_transactions_are_kept(database);
-    a_transaction_left_open_is_reported(database);
+    a_transaction_left_open_is_an_error(database);
     common_encodings_and_line_ends_are_read(database);
     json_keeps_columns_that_share_a_name(database);
     backslash_commands_describe_the_schema(database);
@@ -248,11 +248,11 @@ fn backslash_commands_list_each_kind_of_object(database: &Database) {
     }
 }
 
-fn a_transaction_left_open_is_reported(database: &Database) {
+fn a_transaction_left_open_is_an_error(database: &Database) {
     let script = "\nBEGIN;\nINSERT INTO t VALUES (9);\n";
     let message = "the transaction that starts on line 2 was rolled back";
-    database.run(&[], script).expect(0, &[message]);
-    database.run(&["-c", script], "").expect(0, &[message]);
+    database.run(&[], script).expect(1, &[message]);
+    database.run(&["-c", script], "").expect(1, &[message]);
     database.file(&[], script).expect(1, &[message]);
     database
         .file(&["--autocommit"], script)

@@ -19,7 +19,6 @@ use std::io::{IsTerminal, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use cli_console::exit::tell;
 use dbos_operation::source::{Source, decode};
 use dbos_operation::{Failure, Result, cannot};
 
@@ -70,11 +69,6 @@ async fn run_script(session: &mut Session, source: &Source) -> Result<()> {
         "the script ended without COMMIT, so the transaction that starts on line {} was rolled back",
         source.line(first.range.start)
     );
-    if source.is_file() {
-        let failure = source.error(first.range.start, message);
-        return Err(failure.hint("end the transaction with COMMIT or ROLLBACK"));
-    }
-    // Scripts on standard input and -c may rely on exit code 0, for a dry run for example.
-    tell(format!("WARNING:  {message}"));
-    Ok(())
+    let failure = source.error(first.range.start, message);
+    Err(failure.hint("end the transaction with COMMIT or ROLLBACK"))
 }
