@@ -5,7 +5,10 @@
 //! dropping the value stops it and removes the directory. PostgreSQL refuses to run as root, so as root it runs under
 //! `postgres` or, where that user is missing, `nobody`.
 //!
-//! Left out: TLS and passwords. A parent killed with SIGKILL leaves the child behind.
+//! A superuser can run programs, so a server that a command starts admits no other Unix user: its
+//! socket is in a closed directory, and TCP needs a random password. The servers of tests have none.
+//!
+//! Left out: TLS. A parent killed with SIGKILL leaves the child behind.
 
 mod template;
 
@@ -77,6 +80,8 @@ impl Settings {
 pub struct LocalPostgres {
     dir: PathBuf,
     port: u16,
+    /// What the superuser needs over TCP.
+    password: Option<String>,
     child: Child,
 }
 
@@ -87,13 +92,18 @@ struct Owner {
     gid: u32,
 }
 
-/// Makes a data directory, with the arguments of [`initdb`].
+/// Makes a data directory, with the first three arguments of [`initdb`].
 type Initialise<'a> = &'a dyn Fn(&Path, &Path, Option<Owner>) -> Result<()>;
 
 impl LocalPostgres {
     /// Makes a data directory, starts a server on it and waits until it accepts connections. Blocks for some seconds.
     pub fn start(settings: &Settings) -> Result<Self> {
-        Self::start_with(settings, &initdb)
+        let password = format!("{:032x}", rand::random::<u128>());
+        let mut server = Self::start_with(settings, &|bin, dir, owner| {
+            initdb(bin, dir, owner, Some(&password))
+        })?;
+        server.password = Some(password);
+        Ok(server)
     }
 
     /// As [`Self::start`], for tests, which start many servers. Only the first one runs `initdb`.
@@ -169,6 +179,7 @@ impl LocalPostgres {
         let mut server = Self {
             dir: dir.to_owned(),
             port,
+            password: None,
             child,
         };
         server.wait_until_ready(&data)?;
@@ -204,7 +215,11 @@ impl LocalPostgres {
 
     /// Connection string of the server's `postgres` database.
     pub fn url(&self) -> String {
-        format!("postgres://postgres@127.0.0.1:{}/postgres", self.port)
+        let login = match &self.password {
+            Some(password) => format!("postgres:{password}"),
+            None => "postgres".to_owned(),
+        };
+        format!("postgres://{login}@127.0.0.1:{}/postgres", self.port)
     }
 
     /// As [`Self::url`], over the server's Unix socket.
@@ -343,12 +358,22 @@ fn unprivileged_user(dir: &Path) -> Result<Option<Owner>> {
         })
 }
 
-/// Makes the data directory `dir/data` with the programs in `bin`.
-fn initdb(bin: &Path, dir: &Path, owner: Option<Owner>) -> Result<()> {
+/// Makes the data directory `dir/data` with the programs in `bin`. Without a password, the server
+/// trusts every client.
+fn initdb(bin: &Path, dir: &Path, owner: Option<Owner>, password: Option<&str>) -> Result<()> {
     let mut initdb = command(&bin.join("initdb"), dir, owner);
     initdb.arg("-D").arg(dir.join("data"));
     initdb.args(["-U", "postgres", "-A", "trust", "-E", "UTF8"]);
     initdb.args(["--no-locale", "--no-sync"]);
+    if let Some(password) = password {
+        let file = dir.join("password");
+        fs::write(&file, password)
+            .and_then(|()| chown(&file, owner.map(|owner| owner.uid), None))
+            .map_err(|e| failed("writing the password", e))?;
+        initdb
+            .args(["--auth-host=scram-sha-256", "--pwfile"])
+            .arg(file);
+    }
     run(initdb, "initdb")
 }
 

@@ -15,14 +15,14 @@ use crate::error::Result;
 /// Makes the data directory `dir/data`. Without a usable cache directory, each call runs `initdb`.
 pub(super) fn initdb_once(bin: &Path, dir: &Path, owner: Option<Owner>) -> Result<()> {
     let Some((template, lock)) = lock_template(bin) else {
-        return initdb(bin, dir, owner);
+        return initdb(bin, dir, owner, None);
     };
     let data = dir.join("data");
     if template.exists() {
         drop(lock);
         return copy(&template, &data, owner).map_err(|e| failed("copying the data directory", e));
     }
-    initdb(bin, dir, owner)?;
+    initdb(bin, dir, owner, None)?;
     // The rename comes last, so a killed process leaves no partial template.
     let partial = template.with_extension("partial");
     let _ = fs::remove_dir_all(&partial);
