@@ -156,8 +156,8 @@ impl<S: StateStore> Executor<S> {
         out: &mut Vec<Output>,
     ) {
         for request in left {
-            if matches!(&request.task, Task::Stand(standing) if standing.at_most_once) {
-                // The error must not overtake its results, which no one can ask for again.
+            if matches!(request.task, Task::Stand(_)) {
+                // The error must not overtake its results: the client may never ask for them again.
                 self.hold(request.id, Err(error()), Rests::Overlay);
             } else {
                 self.requests -= 1;
