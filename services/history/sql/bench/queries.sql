@@ -14,7 +14,7 @@ SELECT * FROM provenance.upstream('file:lab:/data/10', max_depth => 6);
 -- name: 6 changes
 SELECT * FROM provenance.changes('table:account', 'A WEEK AGO');
 -- name: 7 leak
-SELECT * FROM provenance.leak('file:lab:/data/10', 'file:lab:/data/40');
+SELECT * FROM provenance.leak('file:lab:/data/10', 'file:lab:/data/40', interval '1 minute');
 -- name: 8 ranking
 SELECT rank, object FROM provenance.ranking(10);
 -- name: 9 check_rights

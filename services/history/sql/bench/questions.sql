@@ -120,9 +120,10 @@ RETURNS TABLE (at timestamptz, transaction_id int8, actor text, kind text, table
     WHERE table_name = 'public.' || substr(node, 7) AND kind <> 'read' AND at > after ORDER BY at, partition_id, position
 $$;
 
-CREATE FUNCTION provenance.leak(origin text, destination text) RETURNS SETOF flow LANGUAGE sql STABLE AS $$
+CREATE FUNCTION provenance.leak(origin text, destination text, usual interval) RETURNS SETOF flow
+LANGUAGE sql STABLE AS $$
     WITH RECURSIVE goal AS (SELECT identity FROM file WHERE node = destination),
-    reached AS MATERIALIZED (SELECT * FROM trace(origin, true, '1000 years', 64, (TABLE goal))),
+    reached AS MATERIALIZED (SELECT * FROM trace(origin, true, usual, 64, (TABLE goal))),
     path AS (
         (SELECT * FROM reached WHERE action = 'write' AND identity = (TABLE goal) ORDER BY at LIMIT 1)
         UNION ALL
