@@ -432,9 +432,14 @@ fn lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files(
 }
 
 fn lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader(shell: &Shell) {
-    shell.ok("seq 50000 > large; dbos fs put --parallel large /large; dbos provenance enable message
+    shell.ok("seq 50000 > large; dbos fs put --parallel large /large
          dbos run -- sh -ec 'dbos fs append large /large; dbos fs truncate /large 100; dbos fs put large /other'
          dbos run -- sh -ec 'dbos fs get /large copy'");
+    // Data may pass a mailbox without capture unseen.
+    sql(shell, "SELECT msg_send(8, 1, 'x')");
+    let upstream = "dbos provenance upstream job:1";
+    shell.fails(upstream, 1, "public.message (not captured)");
+    shell.ok("dbos provenance enable message");
     sql(
         shell,
         "SET dbos.job = '0/2'; SELECT msg_send(7, 1, 'x');
@@ -450,12 +455,6 @@ fn lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader(shell: 
     assert_eq!(edges(shell, "leak job:2 mount:5"), chain[1..]);
     let again = shell.ok("dbos provenance upstream job:1");
     assert_eq!(again, "the recorded events show nothing upstream\n");
-
-    // Data may pass a mailbox without capture unseen.
-    shell.ok("dbos provenance disable message");
-    let upstream = "dbos provenance upstream job:1";
-    shell.fails(upstream, 1, "public.message (not captured)");
-    shell.ok("dbos provenance enable message");
 }
 
 fn a_role_learns_only_about_its_tables_and_bad_subjects_are_refused(shell: &Shell) {
