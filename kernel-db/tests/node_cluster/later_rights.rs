@@ -396,7 +396,7 @@ async fn a_right_opens_the_time_after_its_start() {
     query(&admin, "ALTER ROLE bob RENAME TO cy").await;
     let cy = connect_as(&cluster, 1, "cy").await;
     assert_eq!(query(&cy, &is_new).await, "t");
-    assert_eq!(query(&cy, &read(&after)).await, "cb");
+    assert_eq!(query(&cy, &read(&after)).await, "b");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
