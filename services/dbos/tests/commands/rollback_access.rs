@@ -248,6 +248,6 @@ fn marks_and_opt_outs_stay(cluster: &Cluster) {
         ]
     );
     assert_eq!([mails("ads"), mails("calls")], ["xxc", "abx"]);
-    let forgotten = "SELECT string_agg(subject, ',' ORDER BY subject) FROM governance.forgotten";
-    assert_eq!(cluster.run(forgotten), "8,9");
+    let forgotten = "SELECT string_agg(subject, '+' ORDER BY subject) FROM governance.forgotten";
+    assert_eq!(cluster.run(forgotten), "8+9");
 }
