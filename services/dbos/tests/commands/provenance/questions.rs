@@ -398,10 +398,16 @@ fn lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files(
     );
     await_read(shell, "workflow:a", "file:dbos:/moved");
     await_read(shell, "workflow:e", "file:dbos:/new/out");
+    // All topics share their offsets, and the dropped tables may have fired an alert by now.
+    let published = "SELECT key->>'id' FROM dbos.provenance_events
+        WHERE table_name = 'mq.publication' AND kind = 'insert' AND workflow = 'a'";
+    let offset = rows(shell, published).remove(0);
+    let publication = format!("workflow:a write message:topic:news/{offset}");
+    let delivery = format!("message:topic:news/{offset} read workflow:b");
     let chain = [
         "file:dbos:/moved read workflow:a",
-        "workflow:a write message:topic:news/1",
-        "message:topic:news/1 read workflow:b",
+        publication.as_str(),
+        delivery.as_str(),
         "workflow:b write message:q/1",
         "message:q/1 read workflow:c",
         "message:q/1 read workflow:d",
@@ -409,7 +415,8 @@ fn lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files(
     ];
     assert_eq!(edges(shell, "downstream /secret"), chain);
     assert_eq!(edges(shell, "downstream /moved"), chain);
-    assert_eq!(edges(shell, "downstream message:sub:all/1"), chain[2..]);
+    let from_delivery = format!("downstream message:sub:all/{offset}");
+    assert_eq!(edges(shell, &from_delivery), chain[2..]);
     assert_eq!(
         ask(shell, "who /secret", &["action"]),
         ["write", "read", "rename", "delete"]
