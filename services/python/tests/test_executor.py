@@ -70,10 +70,12 @@ def test_large_calls_and_results_travel_as_files(cluster, executor):
     large = [os.urandom(size) for size in sizes]
     assert list(executor.map(bytes, large)) == large
     assert executor.submit(bytes, 2**21).result() == bytes(2**21)
-    during_call = executor.submit(
-        lambda _: connect().files().find(spool.ROOT, detail=True), large[-1]
-    )
-    assert [file["mode"] & 0o777 for file in during_call.result().values()] == [0o600]
+
+    def modes_during_call(_):
+        fs = connect().files()
+        return [fs.tree.lookup(path).mode & 0o777 for path in fs.find(spool.ROOT)]
+
+    assert executor.submit(modes_during_call, large[-1]).result() == [0o600]
     assert spooled(cluster) == []
 
 
