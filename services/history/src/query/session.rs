@@ -15,7 +15,7 @@ use datafusion::sql::parser::Statement;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use tokio_postgres::types::Type;
 
-use super::corrections::{Corrections, correct_plan};
+use super::corrections::{Corrections, correct_plan, correct_statement};
 use super::json::JsonOperators;
 use super::snapshot::Snapshot;
 use super::values::TIME_ZONE;
@@ -188,6 +188,7 @@ impl Session {
                 return Ok(context.read_batch(RecordBatch::try_from_iter([(name, column)])?)?);
             }
         };
+        correct_statement(&mut statement)?;
         questions::rewrite(&mut statement)?;
         let statement = Statement::Statement(Box::new(statement));
         let snapshot = self

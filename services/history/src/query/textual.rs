@@ -12,7 +12,7 @@ use tokio_postgres::types::Type;
 
 use crate::error::{SqlError, SqlState};
 
-/// No other value has this type.
+/// The corrections keep other values from having this type.
 pub const OPAQUE: DataType = DataType::LargeUtf8;
 
 const NAME_KEY: &str = "ARROW:extension:name";

@@ -176,8 +176,7 @@ fn check_zone(times: &ArrayRef) -> Result<()> {
             .zip(offset_in_arrow(in_arrow, second));
         if offsets.is_some_and(|(own, other)| own != other) {
             let message = format!("DataFusion's rules for {name} are outdated for this time");
-            let hint =
-                "convert the time in a view of the kernel, or give an offset such as '-07:00'";
+            let hint = "convert the time in a view of the kernel, or add an interval";
             return Err(external(SqlError::unsupported(message).hint(hint)));
         }
     }

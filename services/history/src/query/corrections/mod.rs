@@ -2,11 +2,13 @@
 //!
 //! Each then gives the kernel's result, or fails.
 
+mod calls;
 mod functions;
 mod intervals;
 mod numbers;
 mod pattern;
 mod printing;
+mod syntax;
 mod textual;
 
 use datafusion::arrow::datatypes::{DECIMAL256_MAX_PRECISION, DataType};
@@ -20,6 +22,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, cast}
 
 use super::values::NUMERIC;
 use functions::Kind;
+pub use syntax::correct_statement;
 
 /// The corrections that change types, or need to know the node of the plan. They run before
 /// DataFusion's analysis, which applies [`Corrections`].
@@ -53,6 +56,7 @@ fn correct_node(mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             textual::check_expression(&part, &schema)?;
             let is_changed = intervals::measure(intervals::compared(&mut part), &schema)
                 || textual::respell(&mut part, &schema)?
+                || calls::correct(&mut part, &schema)?
                 || printing::print(&mut part, &schema)
                 || numbers::widen(&mut part, &schema);
             Ok(Transformed::new_transformed(part, is_changed))
