@@ -52,8 +52,15 @@ impl Volume {
         );
         match self.query(&sql, &[&inode, &cause]).await {
             Ok(rows) => Ok(!rows.is_empty()),
-            // A snapshot or a backup may be older than the table.
-            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_TABLE) => Ok(false),
+            // A backup or a snapshot may be older than the table.
+            Err(error)
+                if matches!(
+                    error.sqlstate(),
+                    Some(sqlstate::UNDEFINED_TABLE | sqlstate::FEATURE_NOT_SUPPORTED)
+                ) =>
+            {
+                Ok(false)
+            }
             Err(error) => Err(error),
         }
     }

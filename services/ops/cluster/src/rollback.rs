@@ -79,7 +79,12 @@ async fn needs_made_private(spec: &ClusterSpec, to: &str, tables: &[String]) -> 
     let then = format!("SELECT 1 FROM fs.made_private AS OF SYSTEM TIME '{moment}' LIMIT 1");
     let error = client.query_opt(&then, &[]).await.err();
     let code = error.as_ref().and_then(|error| error.code());
-    Ok(code.is_none_or(|code| code.code() != sqlstate::UNDEFINED_TABLE))
+    if code.is_some_and(|code| code.code() == sqlstate::FEATURE_NOT_SUPPORTED) {
+        let message = "cannot keep private files private: fs.made_private was created or rolled back after that time";
+        return Err(Failure::new(message)
+            .hint("use `dbos fs restore`, roll back all tables, or pass --restore-access"));
+    }
+    Ok(true)
 }
 
 /// Adds the claims of direct writes, if the blocks of parallel files return to a moment that had one.
