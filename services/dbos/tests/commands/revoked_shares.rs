@@ -136,11 +136,20 @@ async fn a_revoked_share_closes_the_past_and_stays_revoked_in_a_rollback() {
     assert_eq!(restored["kept_private"], json!(["/secret"]));
     assert_eq!(counts(&bob).await, "11101");
 
-    // So does a move into a private directory, unless the entry has left it again.
+    a_move_into_a_private_directory_stays(&home, &as_ann, &admin, &bob).await;
+}
+
+/// An entry that has left the private directory again is shared as before.
+async fn a_move_into_a_private_directory_stays(
+    home: &Home,
+    as_ann: &dyn Fn(&str) -> String,
+    admin: &Client,
+    bob: &Client,
+) {
     for line in ["fs mkdir /hidden", "fs mkdir /shown"] {
         as_ann(line);
     }
-    let before = query(&admin, "SELECT stamp FROM dbos.clock").await;
+    let before = query(admin, "SELECT stamp FROM dbos.clock").await;
     for line in [
         "fs mv /hidden /secret",
         "fs mv /shown /secret",
@@ -153,8 +162,8 @@ async fn a_revoked_share_closes_the_past_and_stays_revoked_in_a_rollback() {
     for path in ["/hidden", "/shown"] {
         as_ann(&format!("fs restore {path} --to {before}"));
     }
-    assert_eq!(query(&bob, seen).await, "shown");
+    assert_eq!(query(bob, seen).await, "shown");
     as_ann("fs rm /hidden");
     home.dbos(&["cluster", "rollback", "--yes", "--to", &before]);
-    assert_eq!(query(&bob, seen).await, "shown");
+    assert_eq!(query(bob, seen).await, "shown");
 }
