@@ -48,6 +48,11 @@ impl Kernel {
         &self.sql
     }
 
+    /// What logs the same user in again. A client of the port may have none.
+    pub fn login(&self) -> Option<Target> {
+        self.target.clone()
+    }
+
     /// A routing client of the same user, for dbfs and migrations. It connects on first use, and
     /// is outside the transaction of [`Kernel::sql`].
     pub async fn client(&self) -> Result<&dbos_client::Client> {

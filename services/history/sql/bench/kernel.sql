@@ -18,3 +18,8 @@ $$;
 CREATE TABLE directory (inode text, user_name text, parent text, name text, is_alias bool);
 CREATE FUNCTION provenance.live_files() RETURNS SETOF directory LANGUAGE sql STABLE AS 'SELECT * FROM directory';
 CREATE FUNCTION provenance.accepts_partial() RETURNS bool LANGUAGE sql AS 'SELECT true';
+
+-- No event waits.
+CREATE SCHEMA dbos;
+CREATE TABLE dbos.provenance_partitions (partition_id int4, last_position int8);
+CREATE TABLE dbos.provenance_consumers (consumer text, partition_id int4, position int8);

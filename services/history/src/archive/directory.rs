@@ -36,6 +36,8 @@ pub type Cursors = BTreeMap<i32, Cursor>;
 pub struct Manifest {
     format: u32,
     pub database_oid: i64,
+    /// The database's name when the drain last reached the end of the feed.
+    pub database_name: Option<String>,
     /// Only the cluster that has this consumer of the change feed may append.
     pub consumer: Option<String>,
     pub cursors: Cursors,

@@ -57,6 +57,11 @@ pub async fn drain(admin: &Admin, drained: &AtomicUsize) -> Result<()> {
         // H1: only now may the kernel remove the events.
         in_time(admin.acknowledge(&writer.manifest, &partitions)).await?;
         if pending(&writer.manifest, &goals).is_empty() {
+            let name = Some(admin.session.database.clone());
+            if writer.manifest.database_name != name {
+                writer.manifest.database_name = name;
+                block_in_place(|| writer.commit())?;
+            }
             return Ok(());
         }
     }
@@ -85,6 +90,8 @@ async fn read(
 ) -> Result<RecordBatch> {
     let (mut pages, mut bytes, mut limit) = (Vec::new(), 0, PAGE_EVENTS_FIRST);
     let tables = in_time(own_tables(admin)).await?;
+    let former = manifest.database_name.clone();
+    let namesake = in_time(database_named(admin, former.as_deref())).await?;
     while let Some(&id) = pending(manifest, goals)
         .first()
         .filter(|_| bytes < RAW_BYTES_FULL)
@@ -97,10 +104,13 @@ async fn read(
         bytes += raw_bytes(&page);
         let database = Text::of(&page, "database_name");
         let oids = numbers(&page, "table_oid");
-        // An event has the name that its database had then.
+        // An event has the name that its database had then. Another database may have taken that
+        // name since, but none of its tables is older than it.
         let is_ours = |row| {
-            let name = database.get(row);
-            name.is_none_or(|name| name == admin.session.database) || tables.contains(&oids[row])
+            let (name, oid) = (database.get(row), oids[row]);
+            name.is_none_or(|name| name == admin.session.database)
+                || tables.contains(&oid)
+                || name == former.as_deref() && namesake.is_none_or(|other| oid < other)
         };
         pages.push(keep(&page, is_ours)?);
     }
@@ -110,6 +120,15 @@ async fn read(
 async fn own_tables(admin: &Admin) -> Result<BTreeSet<i64>> {
     let rows = admin.sql().query(sql!("archive/tables"), &[]).await?;
     Ok(BTreeSet::from_iter(column::<i64>(&rows, 0)?))
+}
+
+/// The oid of the database that has a name now.
+async fn database_named(admin: &Admin, name: Option<&str>) -> Result<Option<i64>> {
+    let rows = admin
+        .sql()
+        .query(sql!("archive/namesake"), &[&name])
+        .await?;
+    Ok(column(&rows, 0)?.pop())
 }
 
 /// Reads at most `limit` events, and adapts that number to their size.

@@ -19,6 +19,7 @@ macro_rules! sql {
 pub(crate) use sql;
 
 mod append;
+pub(crate) mod catch_up;
 pub(crate) mod columns;
 mod commands;
 pub(crate) mod deferred;

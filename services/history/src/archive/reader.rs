@@ -5,6 +5,7 @@
 //! the later ones.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,9 +13,11 @@ use anyhow::{Result, bail};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::catalog::TableProvider;
 use datafusion::prelude::{DataFrame, Expr, SessionContext, col, lit, when};
+use dbos_client::Target;
 use tokio::sync::OnceCell;
 use tokio_postgres::Client;
 
+use super::catch_up::current_snapshot;
 use super::columns::{bools, schema, text_function, time};
 use super::deferred::Deferred;
 use super::directory::Manifest;
@@ -31,18 +34,22 @@ pub const TABLES: [&str; 3] = [
     Table::Attempts.name(),
 ];
 
-#[derive(Debug)]
 pub struct Archive {
     pub(crate) caller: Arc<Client>,
+    /// With it, a superuser's question can drain.
+    login: Option<Target>,
     snapshot: OnceCell<Arc<Snapshot>>,
+    current: OnceCell<Arc<Snapshot>>,
 }
 
 impl Archive {
     /// Its first use takes a snapshot, so each statement needs its own.
-    pub fn new(caller: Arc<Client>) -> Arc<Self> {
+    pub fn new(caller: Arc<Client>, login: Option<Target>) -> Arc<Self> {
         Arc::new(Self {
             caller,
+            login,
             snapshot: OnceCell::new(),
+            current: OnceCell::new(),
         })
     }
 
@@ -67,6 +74,19 @@ impl Archive {
     pub(crate) async fn snapshot(&self) -> Result<Arc<Snapshot>> {
         let read = || async { Snapshot::read(&self.caller).await.map(Arc::new) };
         self.snapshot.get_or_try_init(read).await.cloned()
+    }
+
+    /// A snapshot that also has the events that were waiting.
+    pub(crate) async fn current_snapshot(&self) -> Result<Arc<Snapshot>> {
+        let login = self.login.as_ref();
+        let read = || async { current_snapshot(&self.caller, login).await.map(Arc::new) };
+        self.current.get_or_try_init(read).await.cloned()
+    }
+}
+
+impl fmt::Debug for Archive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Archive").finish_non_exhaustive()
     }
 }
 
@@ -204,7 +224,7 @@ fn is_of_tables(oids: &BTreeSet<i64>) -> Expr {
 }
 
 impl Snapshot {
-    async fn read(caller: &Client) -> Result<Self> {
+    pub async fn read(caller: &Client) -> Result<Self> {
         let session = Session::read(caller).await?;
         let root = session.root()?.to_owned();
         let manifest = Manifest::read(&root, session.database_oid)?;
@@ -222,6 +242,10 @@ impl Snapshot {
             rights,
             unmarked,
         })
+    }
+
+    pub fn is_of_superuser(&self) -> bool {
+        self.rights.is_none()
     }
 
     /// The segments that have events from a time on.

@@ -65,6 +65,22 @@ pub struct Partition {
     pub acknowledged: Option<i64>,
 }
 
+impl Partition {
+    pub async fn all(kernel: &Client, manifest: &Manifest) -> Result<Vec<Self>> {
+        let rows = kernel
+            .query(sql!("archive/partitions"), &[&manifest.consumer])
+            .await?;
+        let partitions = rows.iter().map(|row| {
+            Ok(Self {
+                id: row.try_get(0)?,
+                last: row.try_get(1)?,
+                acknowledged: row.try_get(2)?,
+            })
+        });
+        partitions.collect()
+    }
+}
+
 pub fn is_on(partitions: &[Partition]) -> bool {
     partitions.iter().any(|p| p.acknowledged.is_some())
 }
@@ -78,7 +94,10 @@ pub struct Admin {
 
 impl Admin {
     pub async fn connect(global: &Global) -> Result<Self> {
-        let kernel = global.connect().await?;
+        Self::of(global.connect().await?, global.cluster_dir.as_deref()).await
+    }
+
+    pub async fn of(kernel: Kernel, cluster_dir: Option<&Path>) -> Result<Self> {
         provenance::require_kernel(kernel.client().await?)?;
         let session = Session::read(kernel.sql()).await?;
         let denied = "only a superuser can manage the archive";
@@ -97,7 +116,7 @@ impl Admin {
             "dbos" => "history".to_owned(),
             _ => format!("history-{}", session.database_oid),
         };
-        let default_directory = global.cluster_dir.as_ref().map(|dir| dir.join(folder));
+        let default_directory = cluster_dir.map(|dir| dir.join(folder));
         Ok(Self {
             kernel,
             session,
@@ -128,18 +147,7 @@ impl Admin {
     }
 
     pub async fn partitions(&self, manifest: &Manifest) -> Result<Vec<Partition>> {
-        let rows = self
-            .sql()
-            .query(sql!("archive/partitions"), &[&manifest.consumer])
-            .await?;
-        let partitions = rows.iter().map(|row| {
-            Ok(Partition {
-                id: row.try_get(0)?,
-                last: row.try_get(1)?,
-                acknowledged: row.try_get(2)?,
-            })
-        });
-        partitions.collect()
+        Partition::all(self.sql(), manifest).await
     }
 
     fn consumer_prefix(&self) -> String {
@@ -291,6 +299,10 @@ impl Admin {
             uuid::Uuid::new_v4().simple()
         );
         manifest.consumer = Some(name);
+        let database = &self.session.database;
+        manifest
+            .database_name
+            .get_or_insert_with(|| database.clone());
         self.acknowledge(manifest, partitions).await?;
         writer.commit()
     }

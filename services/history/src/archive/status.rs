@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::{Value, json};
 
+use super::catch_up::waiting;
 use super::columns::format_time;
 use super::directory::Manifest;
 use super::segment::Table;
@@ -15,9 +16,6 @@ pub async fn print(admin: &Admin, as_json: bool) -> Result<()> {
     let root = admin.session.root()?;
     let manifest = Manifest::read(root, admin.session.database_oid)?;
     let partitions = admin.partitions(&manifest).await?;
-    let waiting = partitions
-        .iter()
-        .map(|p| (p.last - manifest.position(p.id)).max(0));
     let segments = || manifest.segments.iter();
     let rows = |table| -> usize {
         segments()
@@ -41,7 +39,7 @@ pub async fn print(admin: &Admin, as_json: bool) -> Result<()> {
         ),
         ("expired_jobs", json!(admin.jobs_state().await?)),
         ("events", json!(rows(Table::Events))),
-        ("events_waiting", json!(waiting.sum::<i64>())),
+        ("events_waiting", json!(waiting(&manifest, &partitions))),
         ("gaps", json!(segments().map(|s| s.gaps).sum::<usize>())),
         (
             "first_at",

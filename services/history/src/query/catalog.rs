@@ -28,7 +28,7 @@ pub async fn register(
     snapshot: &Arc<Snapshot>,
     statement: &Statement,
 ) -> Result<()> {
-    let archive = Archive::new(snapshot.kernel.sql().clone());
+    let archive = Archive::new(snapshot.kernel.sql().clone(), snapshot.kernel.login());
     questions::register(context, &archive);
     let catalog = Arc::new(MemoryCatalogProvider::new());
     context.register_catalog(CATALOG, catalog.clone());

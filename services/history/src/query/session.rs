@@ -15,7 +15,7 @@ use datafusion::sql::parser::Statement;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use tokio_postgres::types::Type;
 
-use super::corrections::{Corrections, correct_plan, correct_statement};
+use super::corrections::{Corrections, Letters, correct_plan, correct_statement};
 use super::json::JsonOperators;
 use super::snapshot::Snapshot;
 use super::values::TIME_ZONE;
@@ -59,6 +59,8 @@ pub struct Session {
     limits: Limits,
     memory: Arc<dyn MemoryPool>,
     snapshot: Option<Arc<Snapshot>>,
+    /// None until the first query.
+    letters: Option<Letters>,
     /// The settings from the start of the session, by their names in lower case.
     defaults: HashMap<String, String>,
     /// The values that `SET` has given, by the same names.
@@ -74,6 +76,7 @@ impl Session {
             limits,
             memory,
             snapshot: None,
+            letters: None,
             defaults: HashMap::new(),
             assigned: HashMap::new(),
             at_begin: None,
@@ -188,6 +191,7 @@ impl Session {
                 return Ok(context.read_batch(RecordBatch::try_from_iter([(name, column)])?)?);
             }
         };
+        let letters = self.letters().await?;
         correct_statement(&mut statement)?;
         questions::rewrite(&mut statement)?;
         let statement = Statement::Statement(Box::new(statement));
@@ -203,7 +207,19 @@ impl Session {
             .with_allow_ddl(false)
             .with_allow_dml(false);
         read_only.with_allow_statements(false).verify_plan(&plan)?;
-        Ok(DataFrame::new(state, correct_plan(plan)?))
+        Ok(DataFrame::new(state, correct_plan(plan, letters)?))
+    }
+
+    async fn letters(&mut self) -> Result<Letters> {
+        if let Some(letters) = self.letters {
+            return Ok(letters);
+        }
+        let sql = include_str!("sql/knows_unicode.sql");
+        let letters = match self.kernel.sql().query_one(sql, &[]).await?.try_get(0)? {
+            true => Letters::Unicode,
+            false => Letters::Ascii,
+        };
+        Ok(*self.letters.insert(letters))
     }
 
     /// The runtime is new too, because its caches and object stores must not serve another user.

@@ -1,12 +1,15 @@
 //! Arrow's types and values as those of PostgreSQL.
 
+use std::fmt::{Display, LowerExp};
+use std::sync::Arc;
+
 use anyhow::{Context, Result, bail};
 use chrono::{NaiveTime, Timelike};
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringArray};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
 use datafusion::arrow::datatypes::{
-    DataType, Date32Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit,
-    Time64MicrosecondType, TimeUnit, TimestampMicrosecondType,
+    DataType, Date32Type, Float32Type, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
+    IntervalUnit, Time64MicrosecondType, TimeUnit, TimestampMicrosecondType,
 };
 use datafusion::arrow::util::display::array_value_to_string;
 use tokio_postgres::types::Type;
@@ -125,9 +128,10 @@ pub struct Column {
 impl Column {
     pub fn new(array: &ArrayRef) -> Result<Self> {
         let ty = pg_type(array.data_type());
-        let array = match array.data_type().is_nested() {
-            true => array.clone(),
-            false => cast(array, &arrow_type(&ty))?,
+        let array = match array.data_type() {
+            own if own.is_nested() => array.clone(),
+            DataType::Duration(_) => with_days(&cast(array, &arrow_type(&ty))?),
+            _ => cast(array, &arrow_type(&ty))?,
         };
         Ok(Self { ty, array })
     }
@@ -147,10 +151,8 @@ impl Column {
             Type::BOOL if array.as_boolean().value(row) => "t".to_owned(),
             Type::BOOL => "f".to_owned(),
             Type::BYTEA => format!(r"\x{}", hex::encode(array.as_binary::<i32>().value(row))),
-            Type::FLOAT4 | Type::FLOAT8 => {
-                let text = array_value_to_string(array, row)?;
-                text.trim_end_matches(".0").replace("inf", "Infinity")
-            }
+            Type::FLOAT4 => float(array.as_primitive::<Float32Type>().value(row), f32::DIGITS),
+            Type::FLOAT8 => float(array.as_primitive::<Float64Type>().value(row), f64::DIGITS),
             Type::DATE => array
                 .as_primitive::<Date32Type>()
                 .value_as_date(row)
@@ -176,6 +178,29 @@ impl Column {
     }
 }
 
+/// A difference of timestamps has a day for each 24 hours.
+fn with_days(intervals: &ArrayRef) -> ArrayRef {
+    const DAY: i64 = 1000 * DAY_MICROS;
+    let intervals = intervals.as_primitive::<IntervalMonthDayNanoType>();
+    Arc::new(intervals.unary::<_, IntervalMonthDayNanoType>(|own| {
+        IntervalMonthDayNano::new(0, (own.nanoseconds / DAY) as i32, own.nanoseconds % DAY)
+    }))
+}
+
+/// A number has an exponent if it is tiny, or has more than `digits` before its point.
+fn float(value: impl Display + LowerExp, digits: u32) -> String {
+    let scientific = format!("{value:e}");
+    let Some((mantissa, exponent)) = scientific.split_once('e') else {
+        return scientific.replace("inf", "Infinity");
+    };
+    match exponent.parse::<i64>() {
+        Ok(exponent) if !(-4..digits.into()).contains(&exponent) => {
+            format!("{mantissa}e{exponent:+03}")
+        }
+        _ => value.to_string(),
+    }
+}
+
 fn time_of_day(time: NaiveTime) -> String {
     clock(
         time.num_seconds_from_midnight().into(),
@@ -190,20 +215,29 @@ fn clock(seconds: u64, nanoseconds: u64) -> String {
 }
 
 fn interval(value: IntervalMonthDayNano) -> String {
-    let mut parts = Vec::new();
+    let mut parts: Vec<String> = Vec::new();
+    let plus = |parts: &[String]| match parts.last() {
+        Some(last) if last.starts_with('-') => "+",
+        _ => "",
+    };
     for (count, unit) in [
         (value.months / 12, "year"),
         (value.months % 12, "mon"),
         (value.days, "day"),
     ] {
+        let sign = if count < 0 { "" } else { plus(&parts) };
         match count {
             0 => {}
-            1 => parts.push(format!("1 {unit}")),
-            _ => parts.push(format!("{count} {unit}s")),
+            1 => parts.push(format!("{sign}1 {unit}")),
+            _ => parts.push(format!("{sign}{count} {unit}s")),
         }
     }
     if value.nanoseconds != 0 || parts.is_empty() {
-        let sign = if value.nanoseconds < 0 { "-" } else { "" };
+        let sign = if value.nanoseconds < 0 {
+            "-"
+        } else {
+            plus(&parts)
+        };
         let length = value.nanoseconds.unsigned_abs();
         parts.push(sign.to_owned() + &clock(length / 1_000_000_000, length % 1_000_000_000));
     }

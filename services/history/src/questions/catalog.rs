@@ -26,6 +26,11 @@ impl Question {
         QUESTIONS.iter().find(|question| question.name == name)
     }
 
+    /// False if it reads no events, or reads the waiting ones from the kernel.
+    pub fn needs_drain(&self) -> bool {
+        !matches!(self.name, "node" | "table_as_of" | "file_as_of")
+    }
+
     /// DataFusion's table functions have no schema.
     pub fn function(&self) -> String {
         format!("provenance_{}", self.name)

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 
 use super::scope::Scope;
+use crate::archive::catch_up::accepts_partial;
 use crate::archive::columns::{format_time, numbers};
 use crate::archive::sql;
 use crate::error::{SqlError, SqlState};
-
-const ACCEPTS_PARTIAL: &str = "SELECT provenance.accepts_partial()";
 
 /// `reached` has the time at which a search has reached each node. `forwards` is None for `who`.
 pub async fn require(
@@ -18,7 +17,7 @@ pub async fn require(
     reached: &BTreeMap<&str, i64>,
 ) -> Result<()> {
     let kernel = &scope.archive.caller;
-    if kernel.query_one(ACCEPTS_PARTIAL, &[]).await?.try_get(0)? {
+    if accepts_partial(kernel).await? {
         return Ok(());
     }
     let gaps = scope.query(sql!("questions/lost")).await?.collect().await?;

@@ -49,7 +49,10 @@ impl TableFunctionImpl for Function {
         let table = Deferred::table(schema(question.columns), move |context| {
             let (archive, given) = (archive.clone(), given.clone());
             async move {
-                let snapshot = archive.snapshot().await?;
+                let snapshot = match question.needs_drain() {
+                    true => archive.current_snapshot().await?,
+                    false => archive.snapshot().await?,
+                };
                 let args = Arguments::parse(question, &given, &archive.caller).await?;
                 let scope = Scope {
                     context,

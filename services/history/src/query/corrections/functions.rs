@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, StringArray};
 use datafusion::arrow::compute::cast;
-use datafusion::arrow::compute::kernels::numeric;
+use datafusion::arrow::compute::kernels::{length::length, numeric};
 use datafusion::arrow::datatypes::{
     DataType, Decimal128Type, Field, FieldRef, Float64Type, Int64Type, IntervalMonthDayNanoType,
     TimeUnit,
@@ -15,7 +15,7 @@ use datafusion::logical_expr::{
     Signature, Volatility,
 };
 
-use super::pattern;
+use super::conversions::Conversion;
 use crate::error::{SqlError, SqlState, external};
 use crate::query::values::{Column, DAY_MICROS, NUMERIC, exact_decimals};
 use crate::zone::{Zone, offset_in_arrow};
@@ -32,14 +32,17 @@ pub enum Kind {
     Numeric,
     /// The nanoseconds of an interval, with 30 days in a month.
     Length,
-    /// Translates a pattern of `to_char`.
-    Pattern,
+    Convert(Conversion),
+    /// The length of a `bytea`.
+    Bytes,
     /// Returns its argument, unless Arrow has outdated rules for that time in its zone.
     CheckZone,
     /// The kernel's text of a value.
     Print,
     /// Returns its argument, a divisor, unless it is zero.
     CheckDivisor,
+    /// Returns its argument, unless it is infinite or NaN.
+    CheckFinite,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -57,6 +60,7 @@ impl Kind {
             Self::Numeric => NUMERIC,
             Self::Length => LENGTH,
             Self::Print => DataType::Utf8,
+            Self::Bytes => DataType::Int32,
             _ => data_type.clone(),
         };
         let function = Function {
@@ -78,7 +82,9 @@ impl ScalarUDFImpl for Function {
             Kind::Round => "round_to_integer",
             Kind::Numeric => "exact_numeric",
             Kind::Length => "interval_length",
-            Kind::Pattern => "strftime_pattern",
+            Kind::Convert(conversion) => conversion.name(),
+            Kind::Bytes => "byte_length",
+            Kind::CheckFinite => "check_finite",
             Kind::CheckZone => "check_time_zone",
             Kind::Print => "print",
             Kind::CheckDivisor => "check_divisor",
@@ -122,11 +128,13 @@ impl ScalarUDFImpl for Function {
                 });
                 Arc::new(lengths.with_data_type(LENGTH))
             }
-            Kind::Pattern => {
-                let patterns = first.as_string::<i32>().iter();
-                let patterns = patterns.map(|own| own.map(pattern::strftime).transpose());
-                Arc::new(patterns.collect::<Result<StringArray>>()?)
+            Kind::Convert(conversion) => {
+                let texts = first.as_string::<i32>().iter();
+                let texts = texts.map(|own| own.map(|text| conversion.apply(text)).transpose());
+                Arc::new(texts.collect::<Result<StringArray>>()?)
             }
+            Kind::Bytes => length(first)?,
+            Kind::CheckFinite => check_finite(first).map(|()| first.clone())?,
             Kind::CheckZone => check_zone(first).map(|()| first.clone())?,
             Kind::Print => print(first).map_err(external)?,
             Kind::CheckDivisor => check_divisor(first).map(|()| first.clone())?,
@@ -156,6 +164,16 @@ fn check_divisor(divisors: &ArrayRef) -> Result<()> {
         return Err(external(error));
     }
     Ok(())
+}
+
+fn check_finite(results: &ArrayRef) -> Result<()> {
+    let mut results = results.as_primitive::<Float64Type>().iter().flatten();
+    if results.all(f64::is_finite) {
+        return Ok(());
+    }
+    let message = "an argument is out of its function's range, or the result is not finite";
+    let state = SqlState::NUMERIC_VALUE_OUT_OF_RANGE;
+    Err(external(SqlError::new(state, message)))
 }
 
 fn check_zone(times: &ArrayRef) -> Result<()> {

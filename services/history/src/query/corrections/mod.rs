@@ -3,11 +3,15 @@
 //! Each then gives the kernel's result, or fails.
 
 mod calls;
+mod conversions;
 mod functions;
 mod intervals;
+mod known;
 mod numbers;
 mod pattern;
 mod printing;
+mod regex;
+mod strings;
 mod syntax;
 mod textual;
 
@@ -15,21 +19,25 @@ use datafusion::arrow::datatypes::{DECIMAL256_MAX_PRECISION, DataType};
 use datafusion::common::DFSchema;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::error::Result;
+use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::expr_rewriter::{FunctionRewrite, NamePreserver};
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, cast};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, Union, cast};
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
 use super::values::NUMERIC;
+use crate::error::{SqlError, external};
+use conversions::Conversion;
+pub use conversions::Letters;
 use functions::Kind;
 pub use syntax::correct_statement;
 
 /// The corrections that change types, or need to know the node of the plan. They run before
 /// DataFusion's analysis, which applies [`Corrections`].
-pub fn correct_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn correct_plan(plan: LogicalPlan, letters: Letters) -> Result<LogicalPlan> {
     let mut is_changed = false;
     let corrected = plan.transform_up_with_subqueries(|node| {
-        let node = correct_node(node)?;
+        let node = correct_node(node, letters)?;
         is_changed |= node.transformed;
         if is_changed {
             return node.map_data(LogicalPlan::recompute_schema);
@@ -39,30 +47,69 @@ pub fn correct_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(corrected.data)
 }
 
-fn correct_node(mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+fn correct_node(node: LogicalPlan, letters: Letters) -> Result<Transformed<LogicalPlan>> {
     let schema = merge_schema(&node.inputs());
     intervals::check_node(&node, &schema)?;
     textual::check_node(&node, &schema)?;
-    if let LogicalPlan::Sort(sort) = &mut node {
+    let node = match node {
+        LogicalPlan::Union(union) if has_mixed_types(&union) => {
+            return TypeCoercionRewriter::coerce_union(union).map(Transformed::yes);
+        }
+        node => node,
+    };
+    let names = NamePreserver::new(&node);
+    let correct = |expr: Expr| {
+        let name = names.save(&expr);
+        let corrected = expr.transform_up(|part| correct_part(part, &schema, letters))?;
+        Ok(corrected.update_data(|expr| name.restore(expr)))
+    };
+    let mut corrected = node.map_expressions(|expr| match expr {
+        // Each of its keys is a column with a name.
+        Expr::GroupingSet(_) => {
+            textual::check_expression(&expr, &schema)?;
+            expr.map_children(correct)
+        }
+        _ => correct(expr),
+    })?;
+    if let LogicalPlan::Sort(sort) = &mut corrected.data {
         for key in &mut sort.expr {
             intervals::measure(vec![&mut key.expr], &schema);
         }
     }
-    let names = NamePreserver::new(&node);
-    node.map_expressions(|expr| {
-        let name = names.save(&expr);
-        let corrected = expr.transform_up(|mut part| {
-            intervals::check_expression(&part, &schema)?;
-            textual::check_expression(&part, &schema)?;
-            let is_changed = intervals::measure(intervals::compared(&mut part), &schema)
-                || textual::respell(&mut part, &schema)?
-                || calls::correct(&mut part, &schema)?
-                || printing::print(&mut part, &schema)
-                || numbers::widen(&mut part, &schema);
-            Ok(Transformed::new_transformed(part, is_changed))
-        })?;
-        Ok(corrected.update_data(|expr| name.restore(expr)))
+    Ok(corrected)
+}
+
+/// Until it is coerced, a union has the types of its first input, which would mislead later nodes.
+fn has_mixed_types(union: &Union) -> bool {
+    union.inputs.iter().any(|input| {
+        let mut pairs = input.schema().fields().iter().zip(union.schema.fields());
+        pairs.any(|(own, all)| own.data_type() != all.data_type() && !all.data_type().is_string())
     })
+}
+
+fn correct_part(mut part: Expr, schema: &DFSchema, letters: Letters) -> Result<Transformed<Expr>> {
+    known::check(&part)?;
+    intervals::check_expression(&part, schema)?;
+    textual::check_expression(&part, schema)?;
+    let is_promoted = numbers::promote(&mut part, schema);
+    let is_changed = intervals::measure(intervals::compared(&mut part), schema)
+        || textual::respell(&mut part, schema)?
+        || strings::correct(&mut part, schema, letters)?
+        || calls::correct(&mut part, schema)?
+        || printing::print(&mut part, schema)
+        || numbers::widen(&mut part, schema);
+    Ok(Transformed::new_transformed(
+        part,
+        is_promoted || is_changed,
+    ))
+}
+
+fn refusal(what: &str, hint: &str) -> DataFusionError {
+    external(SqlError::unsupported(format!("{what} is not supported")).hint(hint))
+}
+
+fn constant_text(expr: &Expr) -> Option<&str> {
+    expr.as_literal()?.try_as_str()?
 }
 
 /// If a type is unknown, DataFusion's own analysis reports the cause.
@@ -132,10 +179,8 @@ impl FunctionRewrite for Corrections {
             Expr::Cast(own) if own.field.data_type().is_integer() => &mut own.expr,
             Expr::TryCast(own) if own.field.data_type().is_integer() => &mut own.expr,
             Expr::ScalarFunction(call) if call.name() == "to_char" => {
-                if let [time, pattern] = &mut call.args[..]
-                    && !matches!(type_of(time), DataType::Duration(_))
-                {
-                    *pattern = Kind::Pattern.call(DataType::Utf8, vec![std::mem::take(pattern)]);
+                if let [_, pattern] = &mut call.args[..] {
+                    Conversion::Strftime.wrap(pattern);
                 }
                 return Ok(Transformed::yes(expr));
             }

@@ -14,15 +14,49 @@ const DIVIDEND_SCALE: i8 = 16;
 /// Ten billion numbers with so many digits fit into 128 bits.
 const SUMMAND_DIGITS_MAX: u8 = 28;
 
+/// Gives the operands of an operator the kernel's types. Returns true if it has changed one.
+pub fn promote(expr: &mut Expr, schema: &DFSchema) -> bool {
+    use Operator::{BitwiseShiftLeft, BitwiseShiftRight, Divide};
+    let (operator, operands): (_, Vec<&mut Expr>) = match expr {
+        Expr::BinaryExpr(own) => (Some(own.op), vec![&mut *own.left, &mut *own.right]),
+        Expr::Between(own) => (None, vec![&mut *own.expr, &mut *own.low, &mut *own.high]),
+        _ => return false,
+    };
+    let types = Vec::from_iter(operands.iter().map(|own| type_of(own, schema)));
+    let is_exact = |own: &DataType| own.is_decimal() || own.is_integer();
+    let to = match operator {
+        Some(BitwiseShiftLeft | BitwiseShiftRight) if is_int4(operands[0], schema) => {
+            DataType::Int32
+        }
+        // DataFusion's ranks are unsigned, and their quotients would have a fraction.
+        Some(Divide)
+            if types.contains(&DataType::UInt64) && types.iter().all(DataType::is_integer) =>
+        {
+            DataType::Int64
+        }
+        _ if types.contains(&DataType::Float32) && types.iter().any(is_exact) => DataType::Float64,
+        _ => return false,
+    };
+    for operand in operands {
+        cast_in_place(operand, Some(to.clone()));
+    }
+    true
+}
+
+/// True for an integer that is no `bigint` in the kernel.
+pub fn is_int4(expr: &Expr, schema: &DFSchema) -> bool {
+    type_of(expr, schema).is_signed_integer() && !is_bigint(expr, schema)
+}
+
 /// Returns true if it has changed the expression.
 pub fn widen(expr: &mut Expr, schema: &DFSchema) -> bool {
     if let Expr::BinaryExpr(binary) = expr {
-        if binary.op != Operator::Divide {
+        if !matches!(binary.op, Operator::Divide | Operator::Modulo) {
             return false;
         }
         let left = type_of(&binary.left, schema);
         let right = type_of(&binary.right, schema);
-        // DataFusion would return an infinity.
+        // DataFusion would return an infinity or NaN.
         if right.is_floating() || left.is_floating() && right.is_numeric() {
             let divisor = vec![std::mem::take(&mut *binary.right)];
             *binary.right = Kind::CheckDivisor.call(right, divisor);
@@ -31,7 +65,7 @@ pub fn widen(expr: &mut Expr, schema: &DFSchema) -> bool {
         let is_exact = |own: &DataType| own.is_decimal() || own.is_integer();
         let is_numeric =
             left.is_decimal() && is_exact(&right) || is_exact(&left) && right.is_decimal();
-        let wider = is_numeric.then(|| dividend(&left));
+        let wider = (is_numeric && binary.op == Operator::Divide).then(|| dividend(&left));
         return cast_in_place(&mut binary.left, wider);
     }
     let Some((name, [value])) = aggregate_mut(expr) else {

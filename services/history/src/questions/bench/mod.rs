@@ -132,7 +132,7 @@ async fn measure(args: &Args) -> Result<Vec<Vec<Value>>> {
 async fn run_pair(query: &str, client: &Arc<Client>) -> Result<Pair> {
     let start = Instant::now();
     let context = SessionContext::new();
-    register(&context, &Archive::new(client.clone()));
+    register(&context, &Archive::new(client.clone(), None));
     let planned = plan(&context, parse(query)?).await?;
     let schema = planned.schema().inner().clone();
     let ours = planned.collect().await?;

@@ -257,12 +257,20 @@ fn a_renamed_database_keeps_its_waiting_events() {
     let directory = directory.to_str().unwrap();
     fixture.kernel("CREATE DATABASE old");
     fixture.history(&["drain", "--target", &old, "--directory", directory]);
-    let write =
-        "CREATE TABLE u (id int) WITH (dbos.provenance = 'write_data'); INSERT INTO u VALUES (1)";
-    fixture.home.dbos(&["sql", "--target", &old, "-c", write]);
-    fixture.kernel("ALTER DATABASE old RENAME TO new");
+    let run = |sql: &str| fixture.home.dbos(&["sql", "--target", &old, "-c", sql]);
+    let write = |table: &str| {
+        run(&format!(
+            "CREATE TABLE {table} (id int) WITH (dbos.provenance = 'write_data');
+             INSERT INTO {table} VALUES (1)"
+        ))
+    };
+    write("kept");
+    write("dropped");
+    run("DROP TABLE dropped");
+    fixture.kernel("ALTER DATABASE old RENAME TO new; CREATE DATABASE old");
+    write("of_another");
     fixture.history(&["drain", "--target", &new]);
-    let tables = "SELECT table_name FROM history.events";
+    let tables = "SELECT table_name FROM history.events ORDER BY 1";
     let archived = fixture.history(&["sql", "--csv", "--target", &new, "-c", tables]);
-    assert_eq!(archived, "table_name\npublic.u\n");
+    assert_eq!(archived, "table_name\npublic.dropped\npublic.kept\n");
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 use testkit::sql::{connect, query};
 use testkit::wait_until;
 
-use super::{in_archive, in_kernel, value};
+use super::{in_archive, in_kernel, url, value};
 use crate::fixture::Fixture;
 
 const SETUP: &str = "
@@ -94,12 +94,12 @@ fn the_ten_queries_give_the_kernels_answers() {
          UPDATE account SET balance = 31 WHERE id = 3",
     );
     fixture.history(&["compact"]);
-    assert_same(fixture, "SELECT * FROM provenance.ranking()");
     // The last change is not archived yet.
     assert_same(
         fixture,
         &format!("SELECT * FROM provenance.table_as_of('account', {before}) ORDER BY key::text"),
     );
+    assert_same(fixture, "SELECT * FROM provenance.ranking()");
     for (call, message) in [
         (
             "leak('job:1', 'job:2', max_depth => 2)",
@@ -127,6 +127,37 @@ fn the_ten_queries_give_the_kernels_answers() {
         let error = fixture.refused(&["sql", "-c", &query]);
         assert!(error.contains(message), "{call}: {error}");
     }
+}
+
+#[test]
+fn a_question_covers_the_waiting_events_or_fails() {
+    let fixture = &Fixture::start();
+    fixture.kernel(
+        "CREATE TABLE t (id int PRIMARY KEY) WITH (dbos.provenance = 'write_data');
+         CREATE USER ann; GRANT SELECT ON t TO ann",
+    );
+    fixture.history(&["drain"]);
+    let count = "SELECT count(*) AS n FROM provenance.changes('table:t')";
+    fixture.kernel("INSERT INTO t VALUES (1)");
+    assert_eq!(in_archive(fixture, "dbos", count), ["n", "1"]);
+
+    fixture.kernel("INSERT INTO t VALUES (2)");
+    let error = fixture.refused(&["sql", "--target", &url(fixture, "ann"), "-c", count]);
+    assert!(error.contains("nothing drains"), "{error}");
+    std::thread::scope(|scope| {
+        let question = scope.spawn(|| in_archive(fixture, "ann", count));
+        wait_until("the answer", || {
+            fixture.history(&["drain"]);
+            question.is_finished()
+        });
+        assert_eq!(question.join().unwrap(), ["n", "2"]);
+    });
+
+    fixture.history(&["disable"]);
+    let error = fixture.refused(&["sql", "-c", count]);
+    assert!(error.contains("does not feed the archive"), "{error}");
+    let partial = format!("SET provenance.partial = on; {count}");
+    assert_eq!(in_archive(fixture, "dbos", &partial), ["n", "2"]);
 }
 
 #[test]

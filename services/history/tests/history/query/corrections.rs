@@ -36,6 +36,7 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
         "SELECT round(avg(n), 0) AS a FROM big",
         "SELECT at::text AS a, 'at ' || at AS b, concat(id > 1, f * 2) AS c, (f * 2)::text AS d FROM t ORDER BY id",
         "SELECT span::text AS a FROM big ORDER BY id",
+        "SELECT sum(y) AS s FROM (SELECT 1 AS y UNION ALL SELECT f FROM t WHERE id = 1) u",
     ] {
         let expected = fixture.home.dbos(&["sql", "--csv", "--exact", "-c", sql]);
         assert_eq!(csv(&fixture, sql), expected, "{sql}");
@@ -69,6 +70,57 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
         ),
     ] {
         assert_contains(&fixture.refused(&["sql", "-c", sql]), cause);
+    }
+}
+
+const FUNCTIONS: [&str; 12] = [
+    "upper(s) AS a, lower(s) AS b, initcap(s) AS c, s ILIKE 'Ä%' AS d, s NOT ILIKE '%bC%' AS e",
+    r"s ~ '^\w' AS a, s ~* 'bC' AS b, chr(10) ~ '.' AS c, regexp_replace(s, '(B)[\w]', '\1-', 'g') AS d",
+    "ln(r) AS a, exp(r) AS b, sqrt(r) AS c, log(1000::float8) AS d, round(i) / 2 AS e",
+    "i << 33 AS a, 1 << 33 AS b, i::int8 << 33 AS c, i >> 1 AS d",
+    "to_hex(i) AS a, to_hex(-1) AS b, to_hex(i::int8) AS c, length(s::bytea) AS d",
+    "r = 0.1 AS a, r * 2 AS b, r BETWEEN 0 AND 0.1 AS c, rank() OVER (ORDER BY i) / 2 AS d",
+    "'1e15'::float8 AS a, '-1.5e-5'::float8 AS b, 1234567::float4 AS c, 0.0001::float8 AS d",
+    "extract(epoch FROM v)::float8 AS a, (extract(year FROM at) / 100)::float8 AS b",
+    "at - '2026-01-01'::timestamptz AS a, interval '-1 day 2 hours' AS b",
+    "date_trunc('month', at::date) AS a, '2026-01-01 23:00-05'::date AS b, '2026-01-01 10:00+02'::timestamp AS c",
+    "lower(s) AS a, count(*) AS n FROM t GROUP BY ROLLUP (lower(s)) ORDER BY 1",
+    "extract(year FROM at) AS a, count(*) AS n FROM t GROUP BY 1 ORDER BY 1",
+];
+
+#[test]
+fn functions_agree_with_the_kernel_in_both_locales_or_fail() {
+    let fixture = Fixture::start();
+    fixture.kernel("CREATE DATABASE unicode TEMPLATE template0 LOCALE 'C.UTF-8'");
+    let table = "CREATE TABLE t (i int PRIMARY KEY, r float4, s text, at timestamptz, v interval);
+        INSERT INTO t VALUES (-7, 0.1, 'äBc dÉß', '2026-02-01 14:05:06.789+00', '1 year 5 mons 27:04:05.5')";
+    let queries = FUNCTIONS.map(|list| match list.contains("FROM t") {
+        true => format!("SELECT {list}"),
+        false => format!("SELECT {list} FROM t"),
+    });
+    let script = queries.join(";");
+    for database in ["dbos", "unicode"] {
+        let url = format!(
+            "postgres://dbos@127.0.0.1:{}/{database}",
+            fixture.home.port()
+        );
+        fixture.home.dbos(&["sql", "--target", &url, "-c", table]);
+        let args = ["sql", "--csv", "--exact", "--target", &url, "-c", &script];
+        assert_eq!(fixture.history(&args), fixture.home.dbos(&args));
+    }
+    for (expr, cause) in [
+        ("ln(i + 7)", "22003"),
+        ("exp(1000)", "22003"),
+        ("chr(i + 7)", "0A000"),
+        ("array_agg(s)", "0A000"),
+        ("(i, NULL) = (i, NULL)", "0A000"),
+        (r"s ~ '\bc'", "0A000"),
+        ("regexp_replace(s, 'B|Bc', '')", "0A000"),
+        ("regexp_replace(s, '(B)', s || '$1')", "0A000"),
+        (r"(s || '\101')::bytea", "0A000"),
+    ] {
+        let sql = format!("SELECT {expr} FROM t");
+        assert_contains(&fixture.refused(&["sql", "-c", &sql]), cause);
     }
 }
 
