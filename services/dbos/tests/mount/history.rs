@@ -74,14 +74,17 @@ fn restore_brings_back_a_file_or_a_tree(system: &FileSystem) {
     assert_eq!(read(mount.join("t/new")), "new");
     system.run(&["restore", "/t", "--to", &stamp, "--yes"]);
     // A file that has become private since stays so.
-    let private = mount.join("t/empty");
-    assert_eq!(fs::metadata(&private).unwrap().mode(), 0o100_600);
-    set_mode(private, 0o640);
-    assert_eq!(tree::describe(&mount.join("t")), before);
+    let is_restored = || {
+        let private = mount.join("t/empty");
+        assert_eq!(fs::metadata(&private).unwrap().mode(), 0o100_600);
+        set_mode(private, 0o640);
+        assert_eq!(tree::describe(&mount.join("t")), before);
+    };
+    is_restored();
     system.check();
     system.run(&["rm", "-r", "/t"]);
     system.run(&["restore", "/t", "--to", &stamp]);
-    assert_eq!(tree::describe(&mount.join("t")), before);
+    is_restored();
 
     let refusal = system.refuse(&["restore", "/outside", "--to", &stamp]);
     assert!(refusal.contains("/outside"), "{refusal}");
