@@ -73,6 +73,9 @@ fn a_cluster_of_release_e5c75c87_opens_and_migrates() {
         home.dbos(&["fs", "cat", "--branch", "old", "/note"]),
         "new\n"
     );
+    // Its rows have not fired the triggers that the upgrade has added.
+    home.dbos(&["branch", "merge", "old"]);
+    assert_eq!(home.dbos(&["fs", "cat", "/note"]), "new\n");
 }
 
 #[test]

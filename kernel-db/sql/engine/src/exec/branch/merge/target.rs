@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::Merge;
 use super::choices::Side;
 use super::conflicts::Subject;
+use crate::catalog::upgrade::is_added_by_upgrade;
 use crate::catalog::{Catalog, FunctionDef, Object, Returned, Table, Trigger, TriggerEvent};
 use crate::exec::branch::{handle_for, row_json};
 use crate::exec::{ExecCtx, eval};
@@ -193,10 +194,10 @@ impl Merge {
             };
             then.triggers.iter().any(is_same) && !self.has_new_body(table, new)
         };
-        table
-            .triggers
-            .iter()
-            .find(|trigger| writes.fire(trigger) && !has_run(trigger))
+        let is_exempt =
+            |trigger: &Trigger| !self.is_of_user(table.id) && is_added_by_upgrade(table, trigger);
+        let mut fired = table.triggers.iter().filter(|trigger| writes.fire(trigger));
+        fired.find(|trigger| !has_run(trigger) && !is_exempt(trigger))
     }
 
     /// True if the trunk has replaced the trigger's function. An upgrade replaces those of the services.
