@@ -25,7 +25,8 @@ LINKS_MAX = 40
 
 _ENTRIES = """SELECT name, kind, file_id, size, block_size, mode, created_at, modified_at
     FROM directory WHERE home = $1 AND user_name = $2 AND parent = $3"""
-_FINDS_PUBLIC = """SELECT to_regclass('directory') IS NOT DISTINCT FROM to_regclass('public.directory')
+_FINDS_PUBLIC = """SELECT
+    to_regclass('directory') IS NOT DISTINCT FROM to_regclass('public.directory')
     AND to_regclass('fs_user') IS NOT DISTINCT FROM to_regclass('public.fs_user')"""
 _SET_PATH = "SELECT set_config('search_path', $1, true)"
 
