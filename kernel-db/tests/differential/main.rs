@@ -18,6 +18,7 @@ mod positions;
 mod postgres;
 mod random;
 mod refusals;
+mod routines;
 mod script;
 mod server;
 mod session;

@@ -72,6 +72,10 @@ impl Grammar {
 
     /// The expansion of the rule `script`.
     pub fn script(&self, seed: u64) -> String {
+        self.expand("script", seed)
+    }
+
+    pub fn expand(&self, rule: &str, seed: u64) -> String {
         let mut expansion = Expansion {
             grammar: self,
             rng: StdRng::seed_from_u64(seed),
@@ -79,7 +83,7 @@ impl Grammar {
             fixed: HashMap::new(),
             last_fresh: FRESH_START,
         };
-        expansion.reference("script")
+        expansion.reference(rule)
     }
 }
 

@@ -12,7 +12,7 @@
 //! | `NODE_PROGRAM` | runs the nodes with this `dbos` binary, such as that of an earlier release |
 
 pub mod grammar;
-mod session;
+pub mod session;
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -27,7 +27,7 @@ const SHORT_SEEDS: Range<u64> = 0..40;
 const LONG_SEEDS: Range<u64> = 1000..5000;
 /// Failed seeds whose scripts are printed.
 const SHOWN_MAX: usize = 3;
-const PROGRESS_SEEDS: usize = 200;
+const PROGRESS_SEEDS: u64 = 200;
 
 /// With these limits, a few hundred rows are a large transaction.
 const SETTINGS: &str = "durability = 'memory'\nlocks_max = 1000\nwrite_set_bytes_max = 65536";
@@ -66,7 +66,7 @@ fn layout(seed: u64) -> (u64, u32) {
     }
 }
 
-fn start((nodes, partitions): (u64, u32)) -> NodeProcesses {
+pub fn start((nodes, partitions): (u64, u32)) -> NodeProcesses {
     let configs = Configs::new(nodes, partitions, 1).with(SETTINGS);
     let mut cluster = NodeProcesses::new(configs, Program::Test("server::node_process"));
     if let Ok(program) = std::env::var("NODE_PROGRAM") {
@@ -80,13 +80,24 @@ fn start((nodes, partitions): (u64, u32)) -> NodeProcesses {
     cluster
 }
 
-fn chosen_seeds() -> Option<Range<u64>> {
+pub fn chosen_seeds() -> Option<Range<u64>> {
     let text = std::env::var("SEED").ok()?;
     let number = |text: &str| text.parse::<u64>().expect("SEED is N or FIRST..END");
     Some(match text.split_once("..") {
         Some((first, end)) => number(first)..number(end),
         None => number(&text)..number(&text) + 1,
     })
+}
+
+/// Prints a line now and then, before `seed` runs.
+pub fn report_progress(seeds: &Range<u64>, seed: u64, failures: usize) {
+    let done = seed - seeds.start;
+    if done > 0 && done.is_multiple_of(PROGRESS_SEEDS) {
+        let all = seeds.end - seeds.start;
+        let line = format!("{done} of {all} seeds, {failures} failed\n");
+        // The test harness captures `eprintln!`, but not this.
+        std::io::stderr().write_all(line.as_bytes()).unwrap();
+    }
 }
 
 fn check(grammar: &str, seeds: Range<u64>) {
@@ -97,13 +108,8 @@ fn check(grammar: &str, seeds: Range<u64>) {
     let (mut clusters, mut tally) = (BTreeMap::new(), Tally::default());
     let mut failed = Vec::new();
     let seeds = chosen_seeds().unwrap_or(seeds);
-    for (done, seed) in seeds.clone().enumerate() {
-        if done > 0 && done % PROGRESS_SEEDS == 0 {
-            // The test harness captures `eprintln!`, but not this.
-            let (all, failures) = (seeds.end - seeds.start, failed.len());
-            let line = format!("{done} of {all} seeds, {failures} failed\n");
-            std::io::stderr().write_all(line.as_bytes()).unwrap();
-        }
+    for seed in seeds.clone() {
+        report_progress(&seeds, seed, failed.len());
         let layout = layout(seed);
         let cluster = clusters.entry(layout).or_insert_with(|| start(layout));
         let node = Session::of_node(cluster.configs().sql(1).port());
@@ -166,7 +172,7 @@ impl Tally {
 }
 
 /// The responses from the first one that differs from `other`, and the error messages.
-fn summary(own: &Responses, other: &Responses) -> String {
+pub fn summary(own: &Responses, other: &Responses) -> String {
     let pairs = own.lines.iter().zip(&other.lines);
     let same = pairs.take_while(|(a, b)| a == b).count();
     let shown = &own.lines[same..own.lines.len().min(same + 5)];

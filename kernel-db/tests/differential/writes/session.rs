@@ -97,8 +97,8 @@ impl Session {
 /// The responses to a step.
 #[derive(Default)]
 pub struct Responses {
-    /// What is compared: each statement's sorted rows and its tag, or its SQLSTATE, and the
-    /// transaction's status.
+    /// What is compared: each statement's sorted rows and its tag, or its SQLSTATE, the
+    /// messages of `RAISE INFO`, and the transaction's status.
     pub lines: Vec<String>,
     /// SQLSTATE and message of each error.
     pub errors: Vec<(String, String)>,
@@ -120,6 +120,9 @@ impl Responses {
                     let field = |code| reply.field(code).unwrap_or_default();
                     all.lines.push(format!("ERROR {}", field('C')));
                     all.errors.push((field('C'), field('M')));
+                }
+                'N' if reply.field('S').as_deref() == Some("INFO") => {
+                    all.lines.extend(reply.field('M'));
                 }
                 'Z' => all.lines.push(format!("status {}", reply.text())),
                 _ => {}
