@@ -171,7 +171,7 @@ fn long_hand_written_statements_end_as_on_postgresql() {
 }
 
 /// Runs the chosen scripts in this process, and through a node's sockets, gateway, log and state
-/// store. The node with one partition runs only every `step`-th script, and `sequences.sql`.
+/// store. The node with one partition runs only every `step`-th script, and those of sequences.
 fn hand_written(is_chosen: fn(&str) -> bool, step: usize) {
     const ONE: &str = "over one partition";
     const FOUR: &str = "over four partitions";
@@ -180,14 +180,10 @@ fn hand_written(is_chosen: fn(&str) -> bool, step: usize) {
         .with_variant(FOUR, Server::start(4));
     let scripts = script::all("sql").into_iter();
     for (number, script) in scripts.filter(|s| is_chosen(&s.name)).enumerate() {
-        // Each partition hands out values of its own, so those of four are not dense.
-        let needs_one = script.name == "sequences.sql";
+        // With one partition, a leader takes the values that the gateway takes with four.
+        let needs_one = script.name.starts_with("sequence");
         for variant in &mut pair.variants {
-            variant.is_active = match variant.name {
-                ONE => needs_one || number % step == 0,
-                FOUR => !needs_one,
-                _ => true,
-            };
+            variant.is_active = variant.name != ONE || needs_one || number % step == 0;
         }
         pair.reset();
         pair.run_all(&script.name, &script.statements);

@@ -124,6 +124,8 @@ pub enum RowWrite {
     PutSplit(Arc<SplitRow>),
     /// As `Put`. A gateway's transaction buffers and sends only a [link](crate::link).
     PutCopy(Arc<RowCopy>),
+    /// As `Put`, for the row of a sequence. A leader keeps it even if the transaction fails.
+    PutSequence(Bytes),
     Delete,
 }
 
@@ -136,7 +138,7 @@ impl RowWrite {
     #[inline]
     pub fn into_value(self) -> Option<Bytes> {
         match self {
-            Self::Put(value) | Self::PutNew(value) => Some(value),
+            Self::Put(value) | Self::PutNew(value) | Self::PutSequence(value) => Some(value),
             Self::PutSplit(row) => Some(row.joined()),
             Self::PutCopy(copy) => Some(copy.value.clone()),
             Self::Delete => None,
@@ -355,14 +357,14 @@ pub trait Store {
     }
 
     /// The next value of the sequence under this key. None if it has reached its limit. By default
-    /// a sequence is an ordinary row of the transaction.
+    /// the transaction writes the sequence's row itself.
     fn next_value(&mut self, key: &[u8], slot: Slot, series: Series) -> Result<Option<i64>> {
         let row = self.get_for(Purpose::Counter, key, Some(slot))?;
         let row = SequenceRow::from_bytes(row.as_ref())?;
         let run = series.run(row.map_or(series.initial, |row| row.position), 1);
         if let Some(position) = run.position_after(1) {
             let after = SequenceRow::after(row, position).to_bytes();
-            self.write(key, Some(slot), RowWrite::Put(after))?;
+            self.write(key, Some(slot), RowWrite::PutSequence(after))?;
         }
         Ok(run.get(0))
     }
@@ -371,7 +373,7 @@ pub trait Store {
     fn set_position(&mut self, key: &[u8], slot: Slot, position: Position) -> Result<()> {
         let row = self.get_for(Purpose::Counter, key, Some(slot))?;
         let after = SequenceRow::after(SequenceRow::from_bytes(row.as_ref())?, position);
-        self.write(key, Some(slot), RowWrite::Put(after.to_bytes()))
+        self.write(key, Some(slot), RowWrite::PutSequence(after.to_bytes()))
     }
 
     /// Adds events of writes to the journal of the slot's partition, as a write of this transaction.

@@ -19,7 +19,7 @@ use crate::exec::encoded::EncodedRows;
 use crate::exec::{self, Done, ExecCtx, StatementResult, Stream, SystemTables, TxnState, branch};
 use crate::prepare::Prepared;
 use crate::schema::SchemaAccess;
-use crate::transaction::{Outcomes, check_version};
+use crate::transaction::{Outcomes, after_notices, check_version};
 use kernel_base::context::SettingChange;
 use kernel_base::error::{Notice, Result};
 use kernel_base::transaction::{Store, TxnEnv};
@@ -166,9 +166,7 @@ fn run_all(statements: &[BoundPlan], ctx: &mut ExecCtx<'_>) -> Result<Vec<Statem
         let result = run_one(plan, Input::Params(params), ctx);
         results.push(result.map_err(|error| Outcomes::before(&results, error))?);
     }
-    // A violated deferred constraint fails the last statement.
-    let earlier = &results[..results.len().saturating_sub(1)];
-    exec::before_commit(ctx).map_err(|error| Outcomes::before(earlier, error))?;
+    exec::before_commit(ctx).map_err(|error| Outcomes::at_commit(&results, error))?;
     Ok(results)
 }
 
@@ -188,7 +186,7 @@ fn run_to_reply(plan: &Prepared, params: &[Value], ctx: &mut ExecCtx<'_>) -> Res
     let (rows, notices) = as_client_statement(plan, ctx, |ctx| {
         plan.run_first::<exec::compiled::Rows>(usize::MAX, ctx, params)
     })?;
-    exec::before_commit(ctx)?;
+    exec::before_commit(ctx).map_err(|error| after_notices(&notices, error))?;
     Ok(exec::reply::encode_one(&rows, &notices))
 }
 

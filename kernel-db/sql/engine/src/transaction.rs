@@ -12,8 +12,8 @@ use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
 use super::exec::StatementResult;
 use super::fingerprint::RequestHash;
 use super::run::{BoundPlan, Run};
-use kernel_base::context::Context;
-use kernel_base::error::{Error, Result};
+use kernel_base::context::{Context, SettingChange};
+use kernel_base::error::{Error, Notice, Result};
 use kernel_base::fingerprint::Fingerprint;
 use kernel_base::schema_version::{is_unaffected, version_of};
 use kernel_base::transaction::{LeaseAsk, Store, Transaction, TxnEnv};
@@ -207,6 +207,23 @@ impl Outcomes {
             _ => error.after(Self::encode(outcomes)),
         }
     }
+
+    /// `error` of a check at the commit, which fails the last of `outcomes`.
+    pub fn at_commit(outcomes: &[StatementResult], error: Error) -> Error {
+        match outcomes.split_last() {
+            Some((last, earlier)) => Self::before(earlier, after_notices(&last.notices, error)),
+            None => error,
+        }
+    }
+}
+
+/// `error` of a statement that had ended with these notices. They carry its values for `currval`.
+#[cold]
+pub(crate) fn after_notices(notices: &[Notice], error: Error) -> Error {
+    let is_lasting = |notice: &&Notice| SettingChange::from_notice(notice).is_none();
+    let all = notices.iter().filter(is_lasting).chain(error.notices());
+    let all = all.cloned().collect();
+    error.said(all)
 }
 
 /// Fills an index from at most `max_rows` rows after the row key `after`. Its reply decodes with [`Backfill::decode`].

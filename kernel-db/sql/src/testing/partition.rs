@@ -80,14 +80,12 @@ impl Database {
         }
     }
 
-    /// Runs a transaction; nothing of it stays if it fails.
+    /// Runs a transaction; only its changes of sequences stay if it fails.
     pub fn transact(&mut self, txn: &dyn Transaction) -> Result<Bytes> {
         let mut env = self.env();
         let mark = self.rows.savepoint();
         let reply = txn.run(&mut self.rows, &mut env);
-        if reply.is_err() {
-            self.rows.rollback_to(mark);
-        }
+        self.rows.end(mark, reply.as_ref().err());
         reply
     }
 
@@ -120,6 +118,8 @@ impl Database {
 pub struct Memory {
     pub rows: BTreeMap<Bytes, Bytes>,
     undo: Vec<(Bytes, Option<Bytes>)>,
+    /// The newest rows of the sequences that the running transaction has changed.
+    sequences: BTreeMap<Bytes, Bytes>,
     /// Rows that scans have returned.
     pub scanned: usize,
     /// Statements run in the general executor, even if they have a compiled form.
@@ -128,6 +128,18 @@ pub struct Memory {
 }
 
 impl Memory {
+    /// Ends the transaction that began at `mark`, as a leader does.
+    pub(super) fn end(&mut self, mark: usize, error: Option<&Error>) {
+        let sequences = std::mem::take(&mut self.sequences);
+        let Some(error) = error else {
+            return;
+        };
+        self.rollback_to(mark);
+        if error.restart_reason().is_none() {
+            self.rows.extend(sequences);
+        }
+    }
+
     /// A node has heads only of large rows. Here all rows have one, so that every test meets them.
     fn read(&self, row: &Bytes) -> Bytes {
         if self.accepts_heads {
@@ -177,6 +189,9 @@ impl Store for Memory {
 
     fn write(&mut self, key: &[u8], _: Option<Slot>, write: RowWrite) -> Result<()> {
         let key = Bytes::copy_from_slice(key);
+        if let RowWrite::PutSequence(row) = &write {
+            self.sequences.insert(key.clone(), row.clone());
+        }
         let old = match write.into_value() {
             Some(value) => self.rows.insert(key.clone(), value),
             None => self.rows.remove(&key),

@@ -63,7 +63,8 @@ impl Database {
             })
         });
         self.in_system_group(&SchemaWork::ReserveIds(access.ids.start - ids.start))?;
-        let (done, schema) = outcome.inspect_err(|_| self.rows.rollback_to(mark))?;
+        self.rows.end(mark, outcome.as_ref().err());
+        let (done, schema) = outcome?;
         if let Some(mut schema) = schema {
             // A single database has no past.
             schema.start_rights(None);

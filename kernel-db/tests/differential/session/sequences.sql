@@ -14,3 +14,23 @@ BEGIN; SELECT setval('s', 10); DISCARD SEQUENCES; SELECT nextval('s'); SELECT la
 DISCARD SEQUENCES; SELECT currval('s');
 ROLLBACK;
 SELECT lastval();
+-- A failure undoes neither a step nor what currval and lastval return.
+CREATE SEQUENCE kept;
+CREATE TABLE kept_parent (id int PRIMARY KEY);
+CREATE TABLE kept_child (id serial PRIMARY KEY, parent int REFERENCES kept_parent DEFERRABLE INITIALLY DEFERRED);
+SELECT ('T-' || nextval('kept'))::int;
+SELECT currval('kept'), lastval();
+SELECT nextval('kept'); SELECT nextval('s'); SELECT 1 / count(*) FROM kept_parent;
+SELECT currval('kept'), lastval(), nextval('kept');
+SELECT setval('kept', 20) / count(*) FROM kept_parent;
+SELECT currval('kept'), lastval(), nextval('kept');
+INSERT INTO kept_child (parent) VALUES (1);
+SELECT currval('kept_child_id_seq'), lastval();
+SELECT nextval('kept'); INSERT INTO kept_child (parent) VALUES (1);
+SELECT currval('kept'), lastval();
+DO $$ BEGIN EXECUTE 'INSERT INTO kept_child (parent) VALUES (1)'; END $$;
+SELECT lastval();
+BEGIN; SELECT nextval('kept'); SAVEPOINT a; SELECT nextval('kept') / count(*) FROM kept_parent;
+ROLLBACK TO a; SELECT currval('kept'), nextval('kept'); ROLLBACK;
+SELECT lastval(), nextval('kept');
+SELECT nextval('kept'), pg_advisory_lock(1), pg_advisory_unlock(1);

@@ -197,10 +197,8 @@ impl Gateway {
             done.push(outcome.map_err(|error| Outcomes::before(&done, error))?);
         }
         if open.state.deferred.has_checks() {
-            // A violation fails the last statement.
-            let earlier = &done[..done.len().saturating_sub(1)];
             let checked = Box::pin(self.check_deferred(open, &dynamic.bounds)).await;
-            checked.map_err(|error| Outcomes::before(earlier, error))?;
+            checked.map_err(|error| Outcomes::at_commit(&done, error))?;
         }
         Ok(done)
     }

@@ -75,8 +75,8 @@ fn wait_behind(blocked: Blocked, env: &TxnEnv) -> Result<Finished, Stopped> {
 }
 
 impl<S: StateStore> Executor<S> {
-    /// Runs the transaction on the overlay; on error every write is undone. `Err`: it met what it
-    /// must wait for.
+    /// Runs the transaction on the overlay. On error its writes are undone, except for those of
+    /// sequences. `Err`: it met what it must wait for.
     pub(super) fn run(
         &mut self,
         config: &ReplicaConfig,
@@ -316,9 +316,17 @@ pub(super) fn finish<S: StateStore>(
     mut ran: Finished,
     injected: Injection,
 ) -> Finished {
-    if ran.result.is_err() && !injected.is(InjectedBug::FailureKept) {
-        // I5: what a transaction wrote was in memory only; nothing of a failed one stays there.
-        view.rollback();
+    if let Err(error) = &ran.result
+        && !injected.is(InjectedBug::FailureKept)
+    {
+        // I5: what a transaction wrote was in memory only, and the rows of a failed one leave it.
+        // I4: its error may show a sequence's value, so it waits for the batch with that sequence.
+        // No client sees a run that is repeated, so the next run may take the same values.
+        if error.restart_reason().is_some() {
+            view.rollback();
+        } else if let Err(error) = view.fail() {
+            return Finished::of(Err(error));
+        }
     } else if ran.result.is_ok() && view.wrote() && txn.read_only() {
         view.rollback();
         let error = Error::internal("a read-only transaction has written rows");

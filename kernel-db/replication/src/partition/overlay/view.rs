@@ -43,6 +43,8 @@ pub struct TxnView<'a, S: StateStore> {
     accepts_heads: bool,
     /// Its searches of the history, for the base of a branch.
     searches: u32,
+    /// The key and the newest row of each sequence that it has changed.
+    sequences: Vec<(Bytes, Bytes)>,
 }
 
 /// Why a run must be undone and repeated later. Whatever the transaction made of the error it got: it saw nothing of
@@ -77,6 +79,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             recent: None,
             accepts_heads: false,
             searches: 0,
+            sequences: Vec::new(),
         }
     }
 
@@ -196,6 +199,31 @@ impl<'a, S: StateStore> TxnView<'a, S> {
 
     /// Takes every write back; the same as dropping the view.
     pub fn rollback(self) {}
+
+    /// Takes the writes of a failed transaction back, but leaves its changes of sequences in the
+    /// open batch.
+    #[cold]
+    pub(crate) fn fail(mut self) -> Result<()> {
+        if self.sequences.is_empty() {
+            return Ok(());
+        }
+        self.rollback_to(0);
+        for (key, row) in std::mem::take(&mut self.sequences) {
+            self.write_row(&key, Some(Row::Whole(row)), Presence::Unknown)?;
+        }
+        self.commit();
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn write_sequence(&mut self, key: &[u8], row: Bytes) -> Result<()> {
+        self.write_row(key, Some(Row::Whole(row.clone())), Presence::Unknown)?;
+        match self.sequences.iter_mut().find(|(known, _)| known == key) {
+            Some((_, newest)) => *newest = row,
+            None => self.sequences.push((shared::copy(key), row)),
+        }
+        Ok(())
+    }
 
     #[inline]
     fn check_room(&self, bytes: usize) -> Result<()> {
@@ -407,6 +435,7 @@ impl<S: StateStore> Store for TxnView<'_, S> {
                 (Some(self.overlay.admit_split(key, row)), Presence::Unknown)
             }
             RowWrite::PutCopy(copy) => (Some(Row::Whole(copy.value.clone())), Presence::Unknown),
+            RowWrite::PutSequence(row) => return self.write_sequence(key, row),
             RowWrite::Delete => (None, Presence::Unknown),
         };
         self.write_row(key, value, presence).map(drop)

@@ -1,8 +1,9 @@
 //! Sequences at run time.
 //!
 //! A sequence has one row, in partition 0, so its values are dense and increase in real time. A
-//! transaction of that partition changes the row itself. Any other runs at the gateway, which takes
-//! values in separate steps that no rollback undoes.
+//! transaction of that partition changes the row itself, and its leader keeps that change even if
+//! the transaction fails. Any other runs at the gateway, which takes values in separate steps that
+//! no rollback undoes.
 
 use bytes::Bytes;
 
