@@ -57,6 +57,12 @@ pub struct SequenceRow {
 }
 
 impl Series {
+    /// True if both give the same values after the same position.
+    pub fn has_rules_of(&self, other: &Self) -> bool {
+        let initial = other.initial;
+        Self { initial, ..*self } == *other
+    }
+
     /// Up to `count` values that follow `position`. A run ends at the limit of the sequence.
     pub fn run(&self, position: Position, count: u64) -> Run {
         let (min, max) = (i128::from(self.min), i128::from(self.max));

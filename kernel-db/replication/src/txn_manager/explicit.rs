@@ -78,6 +78,12 @@ impl Explicit {
         self.run_shared(Arc::new(job), isolation)
     }
 
+    /// The next statement repeats the last one, which was undone before its client saw anything.
+    /// It gets the same sequence values.
+    pub fn repeat_statement(&mut self) {
+        self.work.known.sequences.repeat_statement();
+    }
+
     async fn run_shared<B: Body>(
         &mut self,
         job: Arc<Job<B>>,

@@ -148,7 +148,10 @@ impl TxnManager {
                 .await
             {
                 Ok(finished) => return Ok(finished),
-                Err(Failed::Final(error)) => return Err(error),
+                Err(Failed::Final(error)) => {
+                    self.return_unused(&holds, &mut work.known);
+                    return Err(error);
+                }
                 Err(Failed::Conflict(error)) => error,
             };
             tracing::debug!(txn = ?holds.id, %error, "another attempt");

@@ -298,6 +298,7 @@ impl Gateway {
                         }
                     }
                 }
+                open.txn.repeat_statement();
                 if is_first {
                     open.txn.forget_snapshot();
                     open.snapshot_version = None;

@@ -19,7 +19,7 @@ const VALUES_MAX: u64 = 1 << 16;
 type Place = (u32, Bytes);
 
 enum Step {
-    Values { run: Run, version: u64 },
+    Values { series: Series, run: Run, version: u64 },
     Set(Position),
     Read(Option<Bytes>),
 }
@@ -34,26 +34,43 @@ struct Log {
 
 /// The logs of one statement.
 #[derive(Default)]
-pub struct Sequences(BTreeMap<Place, Log>);
+pub struct Sequences {
+    logs: BTreeMap<Place, Log>,
+    /// The logs of the statement before, which its gateway may still undo and repeat.
+    ended: BTreeMap<Place, Log>,
+}
 
 /// A result from the log, or the request that the log lacks.
 pub(super) type Replayed<T> = Result<T, CounterRequest>;
 
 impl Sequences {
     pub fn begin_run(&mut self) {
-        for log in self.0.values_mut() {
+        for log in self.logs.values_mut() {
             (log.at, log.used) = (0, 0);
         }
     }
 
     pub fn end_statement(&mut self) {
-        self.0.clear();
+        self.ended = std::mem::take(&mut self.logs);
+    }
+
+    pub fn repeat_statement(&mut self) {
+        self.logs = std::mem::take(&mut self.ended);
     }
 
     /// None if the sequence has reached its limit.
     pub(super) fn next(&mut self, place: &Place, series: Series) -> Replayed<Option<i64>> {
-        let log = self.0.entry(place.clone()).or_default();
-        while let Some(Step::Values { run, .. }) = log.steps.get(log.at) {
+        let log = self.logs.entry(place.clone()).or_default();
+        let mut unused = None;
+        while let Some(Step::Values { series: old, run, .. }) = log.steps.get(log.at) {
+            if !old.has_rules_of(&series) {
+                // ALTER SEQUENCE has come between.
+                if log.used == 0 {
+                    break;
+                }
+                unused = log.leave_values();
+                continue;
+            }
             if run.count == 0 || log.used < run.count {
                 log.used += 1;
                 return Ok(run.get(log.used - 1));
@@ -62,11 +79,11 @@ impl Sequences {
         }
         log.steps.truncate(log.at);
         let count = match log.steps.last() {
-            Some(Step::Values { run, .. }) => (run.count * GROWTH).min(VALUES_MAX),
+            Some(Step::Values { run, .. }) => (run.count * GROWTH).clamp(1, VALUES_MAX),
             _ => 1,
         };
         let op = CounterOp::Next(NextValues { series, count });
-        Err(request(place, None, Some(op)))
+        Err(request(place, unused, Some(op)))
     }
 
     pub(super) fn set(&mut self, place: &Place, position: Position) -> Replayed<()> {
@@ -87,7 +104,7 @@ impl Sequences {
         op: Option<CounterOp>,
         result: impl Fn(&Step) -> Option<T>,
     ) -> Replayed<T> {
-        let log = self.0.entry(place.clone()).or_default();
+        let log = self.logs.entry(place.clone()).or_default();
         let unused = log.leave_values();
         match log.steps.get(log.at).and_then(result) {
             Some(result) => {
@@ -102,21 +119,22 @@ impl Sequences {
     }
 
     pub(super) fn learn(&mut self, request: CounterRequest, counted: Counted) {
-        let log = self.0.entry((request.group, request.key)).or_default();
+        let log = self.logs.entry((request.group, request.key)).or_default();
         log.steps.push(match request.op {
             Some(CounterOp::Set(position)) => Step::Set(position),
-            Some(_) => Step::Values {
+            Some(CounterOp::Next(next)) => Step::Values {
+                series: next.series,
                 run: counted.run,
                 version: counted.version,
             },
-            None => Step::Read(counted.row),
+            _ => Step::Read(counted.row),
         });
     }
 
     /// The values that the last run has left over. Later runs do not get them.
     pub fn take_unused(&mut self) -> Vec<(Place, ReturnValues)> {
         let unused = |(place, log): (&Place, &mut Log)| Some((place.clone(), log.leave_values()?));
-        self.0.iter_mut().filter_map(unused).collect()
+        self.logs.iter_mut().filter_map(unused).collect()
     }
 }
 
@@ -124,7 +142,7 @@ impl Log {
     /// Moves past the values that the run is using, and drops the rest of them.
     fn leave_values(&mut self) -> Option<ReturnValues> {
         let used = std::mem::take(&mut self.used);
-        let Some(Step::Values { run, version }) = self.steps.get_mut(self.at) else {
+        let Some(Step::Values { run, version, .. }) = self.steps.get_mut(self.at) else {
             return None;
         };
         if used == 0 {
