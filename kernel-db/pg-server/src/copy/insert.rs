@@ -12,6 +12,7 @@ use std::sync::Arc;
 use pg_wire::frame::Frontend;
 
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::sequence::Drawn;
 use kernel_sql_types::Value;
 use kernel_sql_types::cast::{self, CastContext};
 use kernel_sql_types::settings::write_in_the_past;
@@ -122,19 +123,20 @@ impl Reader {
     }
 
     async fn insert_batch(&mut self, load: &mut Load, mut decoding: Decoding) -> Result<()> {
+        let mut failure = None;
         loop {
             let Decoding { batch, rows } = decoding;
             let rows = rows.await;
             let handle = match rows.map_err(|_| Error::internal("a thread of COPY has panicked"))? {
                 Rows::Encoded(handle) => handle,
                 Rows::Values(values, ended) => {
-                    self.insert_values(load, &values, &batch.lines).await?;
+                    self.insert_values(load, &values, &batch.lines, failure).await?;
                     return ended;
                 }
             };
             match self.insert_encoded(load, handle).await {
                 Ok(()) => return Ok(()),
-                Err(error) if is_about_a_row(&error) => {}
+                Err(error) if is_about_a_row(&error) => failure = Some(error),
                 Err(error) if error.sqlstate() == sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE => {
                     load.inserts.clear();
                     let insert = self.plan_insert(load, 1).await?;
@@ -159,11 +161,13 @@ impl Reader {
         self.run_insert(load, bound).await
     }
 
+    /// `failure` is the error of an earlier attempt at these rows.
     async fn insert_values(
         &mut self,
         load: &mut Load,
         values: &[Value],
         lines: &[u64],
+        mut failure: Option<Error>,
     ) -> Result<()> {
         let width = load.decoder.columns.len();
         let (mut next, count) = (0, values.len() / width);
@@ -179,10 +183,14 @@ impl Reader {
                         && !load.defers_checks =>
                 {
                     load.defers_checks = true;
+                    failure.take_if(|first| first.sqlstate() == error.sqlstate());
                     self.set_mode(load, "self_references DEFERRED").await?;
                 }
                 // A failed statement has no effect, so halving the batch finds the bad row.
-                Err(error) if is_about_a_row(&error) && rows > 1 => rows_max = rows / 2,
+                Err(error) if is_about_a_row(&error) && rows > 1 => {
+                    rows_max = rows / 2;
+                    failure.get_or_insert(error);
+                }
                 Err(error) if is_about_a_row(&error) => {
                     let context = row_context(&load.decoder, lines[next], values, &error);
                     return Err(error.context(context));
@@ -190,7 +198,11 @@ impl Reader {
                 Err(error) => return Err(error.context(load.decoder.context(lines[next]))),
             }
         }
-        Ok(())
+        // The search has given the rows other sequence values than those that failed.
+        match failure.filter(has_used_a_sequence) {
+            Some(error) => Err(error.said(Vec::new())),
+            None => Ok(()),
+        }
     }
 
     /// Sets when foreign keys from a table to itself are checked, or when triggers fire.
@@ -263,6 +275,11 @@ impl Reader {
 /// True for a data exception or a violated constraint.
 fn is_about_a_row(error: &Error) -> bool {
     error.class() == Class::Request && matches!(&error.sqlstate()[..2], "22" | "23")
+}
+
+fn has_used_a_sequence(error: &Error) -> bool {
+    let mut notices = error.notices().iter();
+    notices.any(|notice| Drawn::from_notice(notice).is_some())
 }
 
 /// Names the line of a row that the table refused, and the column if the error concerns one.
