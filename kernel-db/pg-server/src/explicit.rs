@@ -31,10 +31,20 @@ pub struct OpenExplicit {
     pub is_request: bool,
     /// A statement has run that needs a request id.
     pub numbered: bool,
-    /// Newest last; with the transaction's mark and the settings to return to.
-    savepoints: Vec<(String, usize, Settings)>,
+    /// Newest last.
+    savepoints: Vec<Savepoint>,
     /// Memory of what the transaction keeps between its statements.
     held: Held,
+}
+
+struct Savepoint {
+    name: String,
+    /// The transaction's mark.
+    mark: usize,
+    /// ROLLBACK TO returns to these.
+    settings: Settings,
+    /// ROLLBACK TO and RELEASE both return to this.
+    mode: TxnMode,
 }
 
 impl OpenExplicit {
@@ -78,7 +88,7 @@ impl OpenExplicit {
 
     /// Releases the locks that were taken since the newest savepoint.
     pub fn release_locks(&self) -> Option<tokio::task::JoinHandle<()>> {
-        self.txn.release_locks(self.savepoints.last()?.1)
+        self.txn.release_locks(self.savepoints.last()?.mark)
     }
 
     /// Number of savepoints.
@@ -92,16 +102,17 @@ impl OpenExplicit {
             return Err(Error::limit_exceeded(message).hint("RELEASE those that are not needed"));
         }
         let mark = self.txn.savepoint();
-        self.savepoints.push((name, mark, settings));
+        self.savepoints.push(Savepoint { name, mark, settings, mode: self.mode });
         Ok(())
     }
 
     /// Forgets a savepoint and those after it; what was done since stays.
     pub fn release(&mut self, name: &str) -> Result<()> {
         let at = self.find(name)?;
-        let mark = self.savepoints[at].1;
+        let mark = self.savepoints[at].mark;
+        self.enter_mode(self.savepoints[at].mode);
         self.savepoints.truncate(at);
-        let older = self.savepoints.last().map_or(0, |(_, mark, _)| *mark);
+        let older = self.savepoints.last().map_or(0, |older| older.mark);
         self.txn.release(mark, older);
         self.keep_less();
         Ok(())
@@ -111,9 +122,9 @@ impl OpenExplicit {
     pub fn rollback_to(&mut self, name: &str) -> Result<Settings> {
         let at = self.find(name)?;
         self.savepoints.truncate(at + 1);
-        let (_, mark, settings) = &self.savepoints[at];
-        self.txn.rollback_to(*mark);
-        let settings = settings.clone();
+        self.txn.rollback_to(self.savepoints[at].mark);
+        self.enter_mode(self.savepoints[at].mode);
+        let settings = self.savepoints[at].settings.clone();
         self.failed = false;
         self.keep_less();
         Ok(settings)
@@ -122,7 +133,7 @@ impl OpenExplicit {
     fn find(&self, name: &str) -> Result<usize> {
         self.savepoints
             .iter()
-            .rposition(|(n, ..)| n == name)
+            .rposition(|savepoint| savepoint.name == name)
             .ok_or_else(|| {
                 Error::new(
                     sqlstate::INVALID_SAVEPOINT_SPECIFICATION,
@@ -131,8 +142,12 @@ impl OpenExplicit {
             })
     }
 
-    /// SET TRANSACTION: before the first statement, but for READ ONLY, which may always be added.
+    /// SET TRANSACTION: before the first statement and outside of savepoints, but for READ ONLY,
+    /// which may always be added.
     pub fn set(&mut self, modes: Modes) -> Result<()> {
+        if !self.savepoints.is_empty() {
+            self.check_in_savepoint(modes)?;
+        }
         let mut mode = self.mode;
         if let Some(isolation) = modes.isolation {
             if self.started && isolation != mode.isolation {
@@ -153,9 +168,26 @@ impl OpenExplicit {
             mode.read_only = read_only;
         }
         mode.deferrable = modes.deferrable.unwrap_or(mode.deferrable);
+        self.enter_mode(mode);
+        Ok(())
+    }
+
+    fn check_in_savepoint(&self, modes: Modes) -> Result<()> {
+        let message = if modes.isolation.is_some_and(|level| level != self.mode.isolation) {
+            "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction"
+        } else if self.mode.read_only && modes.read_only == Some(false) {
+            "cannot set transaction read-write mode inside a read-only transaction"
+        } else if modes.deferrable.is_some() {
+            "SET TRANSACTION [NOT] DEFERRABLE cannot be called within a subtransaction"
+        } else {
+            return Ok(());
+        };
+        Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message))
+    }
+
+    fn enter_mode(&mut self, mode: TxnMode) {
         self.mode = mode;
         self.txn.set_mode(mode);
-        Ok(())
     }
 }
 
