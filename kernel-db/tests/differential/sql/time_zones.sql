@@ -28,3 +28,7 @@ SELECT styled('DateStyle', 'iso, dmy', '01/02/03', '1 day');
 SELECT styled('DateStyle', 'YMD', '01/02/03', '1 day');
 SELECT styled('DateStyle', 'nonsense', '01/02/03', '1 day');
 SELECT styled('IntervalStyle', 'ISO_8601', '01/02/03', i) FROM (VALUES (interval '0'), ('1 year 2 mons -3 days 04:05:06.5'), ('-0.5 s'), ('1 hour')) v (i);
+-- An abbreviation whose offset has changed means its last offset, also where the zone had another name.
+SELECT (t || ' MSK')::timestamptz AT TIME ZONE 'UTC', t::timestamp AT TIME ZONE 'MSK' AT TIME ZONE 'UTC', (t || ' UTC')::timestamptz AT TIME ZONE 'MSK', (t || ' MSK')::timetz FROM unnest(ARRAY['1900-01-01 12:00', '1991-12-01 12:00', '2010-07-01 12:00', '2011-03-27 01:59', '2011-03-27 02:30', '2011-03-27 03:00', '2014-10-26 00:59', '2014-10-26 01:30', '2030-07-01 12:00']) t;
+SELECT make_timestamptz(2010, 7, 1, 12, 0, 0, 'MSK') AT TIME ZONE 'UTC', date_trunc('day', timestamptz '2010-07-01 12:00+00', 'MSK') AT TIME ZONE 'UTC';
+SELECT '2011-03-27 02:30 YEKT'::timestamptz AT TIME ZONE 'UTC', '2010-01-01 12:00 CLT'::timestamptz AT TIME ZONE 'UTC';

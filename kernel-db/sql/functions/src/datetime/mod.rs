@@ -150,7 +150,7 @@ fn date_trunc(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         Value::Timestamp(at) => fields::truncate(name, at, None).map(Value::Timestamp),
         Value::Timestamptz(at) => {
             let zone = if args.len() > 2 {
-                Zone::lookup(args.text(2)?)?
+                Zone::lookup(args.text(2)?)?.unabbreviated()
             } else {
                 style::zone()
             };

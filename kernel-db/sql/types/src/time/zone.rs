@@ -23,6 +23,43 @@ static ABBREVIATIONS: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
     lines.filter_map(meaning).collect()
 });
 
+/// The abbreviations that stand for a zone, because their offset has changed.
+static CHANGED: LazyLock<HashMap<&str, Abbreviation>> = LazyLock::new(|| {
+    let all = ABBREVIATIONS.iter().filter(|(_, zone)| zone.contains('/'));
+    all.filter_map(|(name, zone)| Some((*name, Abbreviation::new(name, iana(zone)?))))
+        .collect()
+});
+
+/// An abbreviation such as `MSK`. While its zone has another name, as in summer, it keeps the
+/// offset that it had last.
+#[derive(Debug)]
+pub struct Abbreviation {
+    rules: TimeZone,
+    /// Each time at which the zone took this name, with the offset. Empty if it never did.
+    uses: Vec<(Timestamp, i32)>,
+}
+
+impl Abbreviation {
+    fn new(name: &str, rules: TimeZone) -> Self {
+        // The transitions of a zone with daylight time never end.
+        let end = instant(Civil::date(2038, 1, 1).micros() as i64);
+        let uses = rules
+            .following(Timestamp::MIN)
+            .take_while(|change| change.timestamp() < end)
+            .filter(|change| change.abbreviation().eq_ignore_ascii_case(name))
+            .map(|change| (change.timestamp(), change.offset().seconds()))
+            .collect();
+        Self { rules, uses }
+    }
+
+    /// None if the abbreviation only stands for its zone.
+    fn offset_at(&self, at: Timestamp) -> Option<i32> {
+        let begun = self.uses.partition_point(|(since, _)| *since <= at);
+        let (_, offset) = self.uses.get(begun.saturating_sub(1))?;
+        Some(*offset)
+    }
+}
+
 /// jiff's range ends with the year 9999. Later times use the rules of the same day of the
 /// 400-year cycle that begins with the year 9200.
 const LAST_CYCLE_YEAR: i64 = 9200;
@@ -35,6 +72,7 @@ pub enum Zone {
     /// An offset, and its abbreviation unless that is `UTC`.
     Fixed(i32, Option<Arc<str>>),
     Rules(TimeZone),
+    Abbreviated(&'static Abbreviation),
 }
 
 impl Zone {
@@ -60,11 +98,17 @@ impl Zone {
     /// `name` is in lower case.
     pub(super) fn abbreviated(name: &str) -> Option<Self> {
         let meaning = ABBREVIATIONS.get(name)?;
-        meaning
-            .parse()
-            .ok()
-            .map(Self::fixed)
-            .or_else(|| Self::named(meaning))
+        let fixed = meaning.parse().ok().map(Self::fixed);
+        fixed.or_else(|| CHANGED.get(name).map(Self::Abbreviated))
+    }
+
+    /// Replaces an abbreviation whose offset has changed by the zone that it belongs to.
+    #[must_use]
+    pub fn unabbreviated(self) -> Self {
+        match self {
+            Self::Abbreviated(short) => Self::Rules(short.rules.clone()),
+            other => other,
+        }
     }
 
     /// The zone that `AT TIME ZONE` means: an abbreviation takes precedence over a name.
@@ -85,7 +129,7 @@ impl Zone {
         }
         let name = match Self::named(value)? {
             Self::Rules(rules) => rules.iana_name().map(String::from),
-            Self::Fixed(..) => None,
+            Self::Fixed(..) | Self::Abbreviated(_) => None,
         };
         Some(name.unwrap_or_else(|| value.to_ascii_uppercase()))
     }
@@ -94,7 +138,7 @@ impl Zone {
     pub(super) fn constant_offset(&self) -> Option<i32> {
         match self {
             Self::Fixed(offset, _) => Some(*offset),
-            Self::Rules(rules) => {
+            Self::Rules(rules) | Self::Abbreviated(Abbreviation { rules, .. }) => {
                 let constant = rules.following(Timestamp::MIN).next().is_none();
                 constant.then(|| self.offset_at(0))
             }
@@ -106,13 +150,18 @@ impl Zone {
         match self {
             Self::Fixed(offset, _) => *offset,
             Self::Rules(rules) => rules.to_offset(instant(micros)).seconds(),
+            Self::Abbreviated(short) => {
+                let at = instant(micros);
+                let of_zone = || short.rules.to_offset(at).seconds();
+                short.offset_at(at).unwrap_or_else(of_zone)
+            }
         }
     }
 
     pub fn abbreviation_at(&self, micros: i64) -> String {
         match self {
             Self::Fixed(_, name) => name.as_deref().unwrap_or("UTC").to_string(),
-            Self::Rules(rules) => rules
+            Self::Rules(rules) | Self::Abbreviated(Abbreviation { rules, .. }) => rules
                 .to_offset_info(instant(micros))
                 .abbreviation()
                 .to_string(),
@@ -125,6 +174,11 @@ impl Zone {
         let rules = match self {
             Self::Fixed(offset, _) => return *offset,
             Self::Rules(rules) => rules,
+            Self::Abbreviated(short) => {
+                let of_zone = Self::Rules(short.rules.clone()).offset_of(local);
+                let at = local.micros() - i128::from(of_zone) * i128::from(MICROS_PER_SECOND);
+                return short.offset_at(instant(in_jiff_range(at))).unwrap_or(of_zone);
+            }
         };
         let mut local = Civil::from_micros(in_jiff_range(local.micros()));
         local.year = local.year.max(-9000);
