@@ -50,6 +50,10 @@ pub(super) fn create_procedure(
     let text = change.text;
     let mut def = function_def(change, create, declared, text)?;
     def.options.is_procedure = true;
+    if def.options.variadic && def.args.last().is_some_and(|arg| arg.mode == ArgMode::Out) {
+        let message = "VARIADIC parameter must be the last parameter";
+        return Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
+    }
     let mut after_default = def.args.iter().skip_while(|arg| arg.default.is_none());
     if after_default.any(|arg| arg.mode == ArgMode::Out) {
         let message = "procedure OUT parameters cannot appear after one with a default value";
@@ -422,6 +426,7 @@ pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -
             schema.as_deref(),
             &name,
             inputs.as_deref(),
+            true,
         );
         let found = found.and_then(|def| require_kind(&def, RoutineKind::Function).map(|()| def));
         let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);

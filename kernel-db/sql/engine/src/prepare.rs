@@ -108,6 +108,8 @@ pub struct Prepared {
     pub(super) has_waited: AtomicBool,
     /// The function of its outermost call, if the plan holds the body instead of the call.
     pub(super) inlined_call: Option<u32>,
+    /// In a CALL: the index of the argument of each output parameter. None if it has its default.
+    pub(super) output_positions: Vec<Option<usize>>,
     /// It may write rows that its role cannot read, so an error must not show them.
     pub(super) hides_rows: bool,
     /// It reads, and calls nothing that may wait, lease or write: any snapshot will do.

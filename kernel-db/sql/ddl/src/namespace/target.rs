@@ -64,7 +64,8 @@ pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Ob
         }
         Kind::Type | Kind::Domain => find_type(&change.catalog, target.kind, schema, name),
         kind if kind.is_routine() => {
-            let def = find_overload(&change.catalog, kind, schema, name, target.args.as_deref())?;
+            let args = target.args.as_deref();
+            let def = find_overload(&change.catalog, kind, schema, name, args, target.has_modes)?;
             if !crate::function::is_named_by(&def, kind) {
                 return Err(wrong_kind(name, kind));
             }
@@ -90,6 +91,7 @@ pub(crate) fn find_overload(
     schema: Option<&str>,
     name: &str,
     args: Option<&[ast::DataType]>,
+    has_modes: bool,
 ) -> Result<Arc<FunctionDef>> {
     let mut overloads = catalog.functions_in(schema, name);
     if let Some(args) = args {
@@ -97,9 +99,10 @@ pub(crate) fn find_overload(
             .iter()
             .map(|sql| Ok(catalog.signature_column(sql)?.data_type));
         let types = types.collect::<Result<Vec<DataType>>>()?;
-        // The signature of a procedure may also list its OUT arguments.
+        // After PROCEDURE or ROUTINE, a signature without modes may also list the OUT arguments.
+        let may_list_all = !has_modes && matches!(kind, Kind::Procedure | Kind::Routine);
         let lists_all = |def: &FunctionDef| {
-            def.options.is_procedure && def.args.iter().map(|arg| &arg.data_type).eq(&types)
+            may_list_all && crate::function::is_named_by(def, kind) && def.args.iter().map(|arg| &arg.data_type).eq(&types)
         };
         overloads.retain(|def| def.arg_types() == types || lists_all(def));
     } else if matches!(kind, Kind::Function | Kind::Procedure) {

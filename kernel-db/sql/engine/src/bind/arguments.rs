@@ -7,7 +7,7 @@ use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
 use super::call::Call;
 use super::{Binder, Typed};
-use crate::catalog::{Catalog, FunctionDef};
+use crate::catalog::{self, ArgMode, Catalog, FunctionDef};
 use crate::functions::{Binding, choose_own, unknown_function};
 use crate::plan::Expr;
 use crate::{DataType, Value, array};
@@ -106,35 +106,51 @@ impl<'a> Call<'a> {
 pub(super) struct Chosen {
     pub def: Arc<FunctionDef>,
     /// The parameter of each argument.
-    positions: Vec<usize>,
-    /// The arguments of the last parameter are the elements of its array.
-    packs: bool,
+    pub positions: Vec<usize>,
+    /// The VARIADIC parameter, if its arguments are the elements of its array.
+    packed: Option<usize>,
+    /// As [`Call::lists_outputs`].
+    lists_outputs: bool,
+}
+
+/// The parameters that a call has arguments for.
+fn listed(def: &FunctionDef, lists_outputs: bool) -> Vec<&catalog::FunctionArg> {
+    if lists_outputs {
+        def.args.iter().collect()
+    } else {
+        def.inputs().collect()
+    }
 }
 
 impl Chosen {
-    fn of(def: &Arc<FunctionDef>, call: &Call<'_>, count: usize) -> Option<Self> {
-        let inputs = def.inputs().map(|a| (a.name.as_str(), a.default.is_some()));
-        let parameters: Vec<(&str, bool)> = inputs.collect();
-        let packs = def.options.variadic && call.is_positional() && count >= parameters.len();
-        let positions = match packs {
-            true => (0..count).map(|i| i.min(parameters.len() - 1)).collect(),
-            false => call.positions(count, &parameters)?,
+    pub fn of(def: &Arc<FunctionDef>, call: &Call<'_>, count: usize) -> Option<Self> {
+        let listed = listed(def, call.lists_outputs);
+        let packs = def.options.variadic && call.is_positional() && count >= listed.len();
+        let last_input = listed.iter().rposition(|arg| matches!(arg.mode, ArgMode::In | ArgMode::InOut));
+        let packed = last_input.filter(|_| packs);
+        let positions = match packed {
+            Some(array) => (0..listed.len()).chain(std::iter::repeat(array)).take(count).collect(),
+            None => {
+                let parameters = listed.iter().map(|a| (a.name.as_str(), a.default.is_some()));
+                call.positions(count, &Vec::from_iter(parameters))?
+            }
         };
-        let def = Arc::clone(def);
         Some(Self {
-            def,
+            def: Arc::clone(def),
             positions,
-            packs,
+            packed,
+            lists_outputs: call.lists_outputs,
         })
     }
 
     /// The type that each argument is cast to.
     fn types(&self) -> Vec<DataType> {
-        let mut declared = self.def.arg_types();
-        if let Some(last) = declared.last_mut().filter(|_| self.packs) {
-            *last = last.variadic_element();
-        }
-        self.positions.iter().map(|at| declared[*at]).collect()
+        let listed = listed(&self.def, self.lists_outputs);
+        let of = |at: &usize| match listed[*at].data_type {
+            array if self.packed == Some(*at) => array.variadic_element(),
+            declared => declared,
+        };
+        self.positions.iter().map(of).collect()
     }
 
     /// Replaces a polymorphic function by its instance for arguments of these types.
@@ -159,9 +175,9 @@ pub(super) fn choose(
         .filter_map(|def| Chosen::of(def, call, types.len()));
     let mut fitting: Vec<Chosen> = fitting.collect();
     // A function that takes the same types without VARIADIC comes first.
-    let fixed = fitting.iter().filter(|chosen| !chosen.packs);
+    let fixed = fitting.iter().filter(|chosen| chosen.packed.is_none());
     let fixed: Vec<_> = fixed.map(Chosen::types).collect();
-    fitting.retain(|chosen| !chosen.packs || !fixed.contains(&chosen.types()));
+    fitting.retain(|chosen| chosen.packed.is_none() || !fixed.contains(&chosen.types()));
     if fitting.is_empty() {
         return Ok(None);
     }
@@ -187,7 +203,7 @@ impl Binder<'_> {
         }
         let mut values = Vec::with_capacity(inputs.len());
         for (input, mut items) in inputs.iter().zip(given) {
-            let is_packed = chosen.packs && values.len() + 1 == inputs.len();
+            let is_packed = chosen.packed == Some(values.len());
             values.push(match input.data_type.element().filter(|_| is_packed) {
                 Some(element) => Expr::Array { element, items },
                 None if !items.is_empty() => items.swap_remove(0),

@@ -45,6 +45,8 @@ pub struct Call<'a> {
     pub names: Vec<String>,
     /// The last argument is marked VARIADIC.
     pub variadic: bool,
+    /// OUT parameters have arguments too, as in CALL.
+    pub lists_outputs: bool,
     pub star: bool,
     pub distinct: bool,
     pub order: &'a [ast::OrderByExpr],
@@ -65,6 +67,7 @@ pub(super) fn parts(call: &ast::Function) -> Result<Call<'_>> {
         args: Vec::new(),
         names: Vec::new(),
         variadic: false,
+        lists_outputs: false,
         star: false,
         distinct: false,
         order: &[],
@@ -489,7 +492,10 @@ impl Binder<'_> {
     }
 
     /// The overload of the user's that a call means, if it means one.
-    fn overload(&self, call: &Call<'_>, args: &[Typed]) -> Result<Option<Chosen>> {
+    pub(super) fn overload(&self, call: &Call<'_>, args: &[Typed]) -> Result<Option<Chosen>> {
+        if let Some(def) = self.called_procedure(call) {
+            return Ok(Chosen::of(def, call, args.len()));
+        }
         let name = call.name.as_str();
         let (schema, plain) = (call.written.0.as_deref(), &call.written.1);
         if let Some(schema) = schema.filter(|schema| !self.catalog.has_schema(schema)) {

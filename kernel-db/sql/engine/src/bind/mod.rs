@@ -186,8 +186,8 @@ pub(super) struct Binder<'a> {
     literals: Option<Box<constants::Literals>>,
     /// The function of the last call that was bound, if its body has replaced the call.
     inlined_call: Option<u32>,
-    /// The position and the name of the call in a CALL statement.
-    procedure: Option<(sqlparser::tokenizer::Span, String)>,
+    /// Set in a CALL statement.
+    procedure: Option<procedure_call::Called>,
     /// An operand of the node being bound has the collation `C`.
     has_c_collation: bool,
     /// Of the columns that the next SELECT's rows go into.
@@ -516,6 +516,7 @@ impl<'a> Binder<'a> {
             dependencies: Dependencies::default(),
             has_waited: AtomicBool::new(false),
             inlined_call: self.inlined_call,
+            output_positions: Vec::new(),
             hides_rows: self.hides_rows,
             is_plain_read: !writes && !calls,
             is_large: false,

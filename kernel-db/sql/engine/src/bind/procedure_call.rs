@@ -1,73 +1,41 @@
 //! CALL.
 //!
 //! A procedure is stored as a function with the same arguments, and CALL is planned as a query that
-//! calls it. Unlike that query, CALL has an argument for each OUT parameter, whose value it ignores.
+//! calls it. Unlike that query, CALL has an argument for each OUT parameter. The type of that
+//! argument takes part in the choice of the procedure, and its value is ignored.
+
+use std::sync::Arc;
 
 use sqlparser::ast::{self, FunctionArguments, SelectItem, SetExpr, TableFactor};
 use sqlparser::tokenizer::Span;
 
-use super::Binder;
+use super::arguments::Chosen;
 use super::call::{Call, parts};
+use super::scope::Scope;
+use super::{Binder, Typed};
 use crate::DataType;
-use crate::catalog::{ArgMode, Catalog, FunctionDef};
+use crate::catalog::{ArgMode, FunctionDef};
 use crate::exec::CALL;
-use crate::plan::Plan;
+use crate::plan::{Expr, Plan};
 use crate::prepare::{Kind, Prepared};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser;
 
-/// An OUT or INOUT parameter in one call.
-#[derive(PartialEq)]
-struct Output {
-    /// The index of its argument. None if it has its default.
-    argument: Option<usize>,
-    is_input: bool,
+/// The procedure of a CALL statement, with the position and the name of its call.
+pub(super) struct Called {
+    span: Span,
+    name: String,
+    def: Arc<FunctionDef>,
 }
 
-/// The outputs of each procedure that takes so many arguments with these names. They must agree,
-/// because the types choose among the procedures only after the OUT arguments are left out.
-fn outputs(catalog: &Catalog, call: &ast::Function) -> Result<Vec<Output>> {
-    let call = parts(call)?;
-    let of = |def: &FunctionDef| {
-        let parameters = def
-            .args
-            .iter()
-            .map(|arg| (&*arg.name, arg.default.is_some()));
-        let mut count = call.args.len();
-        if def.options.variadic && call.is_positional() {
-            count = count.min(def.args.len());
-        }
-        let positions = call.positions(count, &Vec::from_iter(parameters))?;
-        let all = def.args.iter().enumerate();
-        let outputs = all.filter(|(_, arg)| arg.mode != ArgMode::In);
-        Some(Vec::from_iter(outputs.map(|(at, arg)| Output {
-            argument: positions.iter().position(|position| *position == at),
-            is_input: arg.mode == ArgMode::InOut,
-        })))
-    };
-    let named = catalog.functions_in(call.written.0.as_deref(), &call.written.1);
-    let procedures = Vec::from_iter(named.iter().filter(|def| def.options.is_procedure));
-    let mut all = procedures.iter().filter_map(|def| of(def));
-    match all.next() {
-        Some(first) if all.all(|other| other == first) => Ok(first),
-        Some(_) => Err(Error::unsupported(
-            "a call that fits procedures with different output parameters",
-        )),
-        None if procedures.is_empty() => Ok(Vec::new()),
-        None => Err(kernel_sql_types::errors::no_function(&call.name)),
-    }
-}
-
-/// The argument of each output parameter, where the call has one.
+/// The argument of each output parameter of `call`, where it has one. `prepared` is its plan.
 pub(crate) fn output_arguments<'a>(
-    catalog: &Catalog,
+    prepared: &Prepared,
     call: &'a ast::Function,
 ) -> Result<Vec<Option<&'a ast::Expr>>> {
     let arguments = parts(call)?.args;
-    let outputs = outputs(catalog, call)?.into_iter();
-    Ok(outputs
-        .map(|output| Some(arguments[output.argument?]))
-        .collect())
+    let positions = prepared.output_positions.iter();
+    Ok(positions.map(|at| at.map(|at| arguments[at])).collect())
 }
 
 /// The query whose columns are the outputs of `call`.
@@ -106,35 +74,32 @@ impl Binder<'_> {
         let FunctionArguments::List(list) = &mut inputs.args else {
             return Err(Error::syntax("CALL needs a list of arguments"));
         };
-        let given = parts(call)?;
+        let mut given = parts(call)?;
         if given.star || given.distinct || given.filter.is_some() || call.over.is_some() {
             return Err(Error::syntax("CALL takes only a list of arguments"));
         }
-        let outputs = outputs(self.catalog, call)?;
-        let ignored = outputs.iter().filter(|output| !output.is_input);
-        let mut ignored = Vec::from_iter(ignored.filter_map(|output| output.argument));
-        ignored.sort_unstable();
-        for at in ignored.into_iter().rev() {
-            // A client's parameter needs a type, even if its value is ignored.
-            let value = self.expr(given.args[at])?;
-            if value.data_type == DataType::Unknown {
-                self.settle(value)?;
-            }
-            list.args.remove(at);
-        }
-        self.procedure = Some((given.span, given.name));
+        given.lists_outputs = true;
+        self.scopes.push(Scope::default());
+        let chosen = self.without_aggregates("CALL arguments", |b| b.choose_procedure(&given));
+        self.scopes.pop();
+        let Some(Chosen { def, positions, .. }) = chosen? else {
+            // The query fails unless the name is a function's.
+            self.top_query(&*query_of(inputs, 0)?)?;
+            return Err(not_a_procedure(&given));
+        };
+        let mut modes = positions.iter().map(|at| def.args[*at].mode);
+        list.args.retain(|_| modes.next() != Some(ArgMode::Out));
+        let outputs = (0..def.args.len()).filter(|at| def.args[*at].mode != ArgMode::In);
+        let argument_of = |at| positions.iter().position(|position| *position == at);
+        let outputs = Vec::from_iter(outputs.map(argument_of));
+        self.procedure = Some(Called {
+            span: given.span,
+            name: given.name,
+            def: Arc::clone(&def),
+        });
         let (_, plan, mut columns) = self.top_query(&*query_of(inputs, outputs.len())?)?;
         let Plan::Query(query) = plan else {
             return Err(Error::internal("a call that is no query"));
-        };
-        let mut called = self
-            .uses
-            .iter()
-            .filter_map(|oid| self.catalog.object(*oid)?.as_function());
-        let Some(def) = called.find(|def| def.options.is_procedure) else {
-            let message = format!("{} is not a procedure", call.name);
-            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message)
-                .hint("To call a function, use SELECT."));
         };
         for ((number, column), (name, _)) in (1..).zip(&mut columns).zip(&def.returns.columns) {
             column.name = if name.is_empty() {
@@ -143,16 +108,57 @@ impl Binder<'_> {
                 name.clone()
             };
         }
-        Ok(self.finish(Kind::Do, Plan::Do(query, CALL), columns))
+        let mut prepared = self.finish(Kind::Do, Plan::Do(query, CALL), columns);
+        prepared.output_positions = outputs;
+        Ok(prepared)
+    }
+
+    /// Chooses by the types of all arguments. None if no routine of a user's is meant.
+    fn choose_procedure(&mut self, call: &Call<'_>) -> Result<Option<Chosen>> {
+        let mut args = Vec::with_capacity(call.args.len());
+        for arg in &call.args {
+            let arg = self.expr(arg)?;
+            // JDBC gives the parameter of an OUT argument the type void.
+            args.push(match (&arg.expr, arg.data_type) {
+                (Expr::Param(_), DataType::Void) => {
+                    Typed::new(Expr::Const(crate::Value::Null), DataType::Unknown)
+                }
+                _ => arg,
+            });
+        }
+        let Some(chosen) = self.overload(call, &args)? else {
+            return Ok(None);
+        };
+        if !chosen.def.options.is_procedure {
+            return Err(not_a_procedure(call));
+        }
+        for (arg, at) in args.into_iter().zip(&chosen.positions) {
+            let parameter = &chosen.def.args[*at];
+            if parameter.mode == ArgMode::Out {
+                // A literal must be valid, and a client's parameter needs a type.
+                self.assign(arg, parameter.data_type, None)?;
+            }
+        }
+        Ok(Some(chosen))
+    }
+
+    /// The procedure that CALL has chosen, if this is its call.
+    pub(super) fn called_procedure(&self, call: &Call<'_>) -> Option<&Arc<FunctionDef>> {
+        let called = self.procedure.as_ref()?;
+        (called.span == call.span && called.name == call.name).then_some(&called.def)
     }
 
     /// 42809 for a procedure that is not the one which CALL names.
     pub(super) fn check_procedure(&self, def: &FunctionDef, call: &Call<'_>) -> Result<()> {
-        let is_called = |(span, name): &(Span, String)| (*span, name) == (call.span, &call.name);
-        if !def.options.is_procedure || self.procedure.as_ref().is_some_and(is_called) {
+        if !def.options.is_procedure || self.called_procedure(call).is_some() {
             return Ok(());
         }
         let message = format!("{} is a procedure", def.name);
         Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message).hint("To call a procedure, use CALL."))
     }
+}
+
+fn not_a_procedure(call: &Call<'_>) -> Error {
+    let message = format!("{} is not a procedure", call.name);
+    Error::new(sqlstate::WRONG_OBJECT_TYPE, message).hint("To call a function, use SELECT.")
 }

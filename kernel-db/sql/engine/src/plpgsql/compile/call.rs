@@ -30,11 +30,11 @@ impl Compiler<'_> {
             return self.sql(text, None);
         }
         let mut targets = Vec::new();
-        for (statement, _) in parser::parse_many(&text.text)? {
-            if let Syntax::Standard(statement) = statement
-                && let Statement::Call(call) = &*statement
+        for (syntax, _) in parser::parse_many(&text.text)? {
+            if let Syntax::Standard(parsed) = syntax
+                && let Statement::Call(call) = &*parsed
             {
-                let arguments = output_arguments(self.catalog, call)?.into_iter();
+                let arguments = output_arguments(&statement, call)?.into_iter();
                 targets.extend(arguments.map(|argument| variable(argument?)));
             }
         }

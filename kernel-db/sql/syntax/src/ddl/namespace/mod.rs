@@ -173,6 +173,8 @@ pub struct Target {
     pub parts: Vec<String>,
     /// A function's argument types, if they are given.
     pub args: Option<Vec<ast::DataType>>,
+    /// One of the arguments has a mode, such as IN. `args` then has only the inputs.
+    pub has_modes: bool,
 }
 
 impl Target {

@@ -156,6 +156,7 @@ pub(in crate::ddl) fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
         _ => dotted_name(p)?,
     };
     let mut args = None;
+    let mut has_modes = false;
     if matches!(kind, Kind::Constraint | Kind::Trigger) {
         expect(p, "on")?;
         parts.splice(..0, dotted_name(p)?);
@@ -163,15 +164,21 @@ pub(in crate::ddl) fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
         let _ = kind == Kind::Aggregate && p.consume_token(&Token::Mul);
         let all = p.parse_comma_separated0(argument, Token::RParen)?;
         p.expect_token(&Token::RParen)?;
-        args = Some(all.into_iter().flatten().collect());
+        has_modes = all.iter().any(|(mode, _)| mode.is_some());
+        let inputs = all.into_iter().filter(|(mode, _)| *mode != Some("out"));
+        args = Some(inputs.map(|(_, data_type)| data_type).collect());
     }
-    Ok(Target { kind, parts, args })
+    Ok(Target { kind, parts, args, has_modes })
 }
 
-/// `[mode] [name] type`. None for an OUT argument, which is not part of a signature.
-fn argument(p: &mut Parser<'_>) -> Parsed<Option<DataType>> {
-    let is_output = eat(p, "out");
-    let _ = eat(p, "in") || eat(p, "inout") || eat(p, "variadic");
+fn argument_mode(p: &mut Parser<'_>) -> Option<&'static str> {
+    let modes = ["in out", "in", "out", "inout", "variadic"];
+    modes.into_iter().find(|mode| eat(p, mode))
+}
+
+/// `[mode] [name] type` or `name mode type`.
+fn argument(p: &mut Parser<'_>) -> Parsed<(Option<&'static str>, DataType)> {
+    let mode = argument_mode(p);
     let unnamed = p.maybe_parse(|p| {
         let data_type = p.parse_data_type()?;
         match p.peek_token_ref().token {
@@ -179,11 +186,12 @@ fn argument(p: &mut Parser<'_>) -> Parsed<Option<DataType>> {
             _ => p.expected(")", p.peek_token()),
         }
     })?;
-    let data_type = match unnamed {
-        Some(data_type) => data_type,
-        None => name(p).and_then(|_| p.parse_data_type())?,
-    };
-    Ok((!is_output).then_some(data_type))
+    if let Some(data_type) = unnamed {
+        return Ok((mode, data_type));
+    }
+    name(p)?;
+    let mode = mode.or_else(|| argument_mode(p));
+    Ok((mode, p.parse_data_type()?))
 }
 
 fn drop_statement(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
