@@ -151,6 +151,7 @@ fn replace(
         )
         .hint(format!("Use DROP FUNCTION {} first.", def.name)));
     }
+    check_inputs_stay(existing, def)?;
     def.options.is_recorded = existing.options.is_recorded;
     let depends = std::mem::take(&mut def.meta.depends);
     (def.id, def.meta) = (
@@ -162,6 +163,23 @@ fn replace(
     );
     if existing.options.owner.is_some() || existing.meta.owner != BOOTSTRAP_ROLE {
         def.options.owner.clone_from(&existing.options.owner);
+    }
+    Ok(())
+}
+
+/// 42P13 if a replacement would break the calls that name an input or rely on its default.
+fn check_inputs_stay(existing: &FunctionDef, def: &FunctionDef) -> Result<()> {
+    for (old, new) in existing.inputs().zip(def.inputs()) {
+        let message = if !old.name.is_empty() && old.name != new.name {
+            format!("cannot change name of input parameter \"{}\"", old.name)
+        } else if old.default.is_some() && new.default.is_none() {
+            "cannot remove parameter defaults from existing function".to_string()
+        } else {
+            continue;
+        };
+        let keyword = if def.options.is_procedure { "PROCEDURE" } else { "FUNCTION" };
+        return Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message)
+            .hint(format!("Use DROP {keyword} {} first.", def.name)));
     }
     Ok(())
 }
