@@ -2,7 +2,7 @@
 
 pub use crate::dialect::{symmetric_bound, variadic_array};
 pub use crate::rewrite::do_block::is_do;
-pub use crate::rewrite::element_assignment::assigned_element;
+pub use crate::rewrite::element_assignment::{assigned_element, assigned_element_mut};
 pub use crate::rewrite::insert::{Overriding, conflict_target, overriding};
 pub use crate::rewrite::query::{
     Exclusion, alias_name, does_nothing, is_all_fields, is_rows_from, order_and_exclusion,

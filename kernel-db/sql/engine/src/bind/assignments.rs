@@ -29,6 +29,7 @@ impl Binder<'_> {
             if let [name] = names
                 && let Some((position, path)) = field_path(table, name)
             {
+                refuse_default(&assignment.value, "a subfield")?;
                 check_assignable(&table.columns[position])?;
                 if seen.contains(&position) && !by_element.contains(&position) {
                     return Err(assigned_twice(&table.columns[position]));
@@ -56,6 +57,7 @@ impl Binder<'_> {
             }
             let (columns, value) = (&seen[first..], &assignment.value);
             if let (Some(element), &[position]) = (element, columns) {
+                refuse_default(element.1, "an array element")?;
                 check_assignable(&table.columns[position])?;
                 let earlier = made.extract_if(.., |made| made.column == position).next();
                 let array = earlier.map_or(Expr::Column(position), |earlier| earlier.value);
@@ -161,6 +163,15 @@ fn field_path(table: &Table, name: &ast::ObjectName) -> Option<(usize, Vec<Strin
         .data_type
         .is_composite()
         .then(|| (position, parts.collect()))
+}
+
+/// Only a whole column has a default.
+pub(super) fn refuse_default(value: &ast::Expr, part: &str) -> Result<()> {
+    if !is_default(value) {
+        return Ok(());
+    }
+    let message = format!("cannot set {part} to DEFAULT");
+    Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
 }
 
 fn assigned_twice(column: &ColumnDef) -> Error {

@@ -45,6 +45,25 @@ pub(super) fn row_fields(e: &ast::Expr) -> Option<Vec<&ast::Expr>> {
     fields.collect()
 }
 
+/// As [`row_fields`], for an expression that is known to be a row constructor.
+pub(super) fn row_fields_mut(e: &mut ast::Expr) -> Vec<&mut ast::Expr> {
+    match e {
+        ast::Expr::Nested(inner) => row_fields_mut(inner),
+        ast::Expr::Tuple(fields) => fields.iter_mut().collect(),
+        ast::Expr::Function(ast::Function {
+            args: FunctionArguments::List(list),
+            ..
+        }) => {
+            let fields = list.args.iter_mut().filter_map(|arg| match arg {
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(field)) => Some(field),
+                _ => None,
+            });
+            fields.collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 impl Binder<'_> {
     /// A row constructor as a record value.
     pub(super) fn row<'e>(&mut self, list: impl Iterator<Item = &'e ast::Expr>) -> Result<Typed> {

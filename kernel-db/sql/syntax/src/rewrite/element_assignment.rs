@@ -91,3 +91,21 @@ pub fn assigned_element(value: &ast::Expr) -> Option<(&[AccessExpr], &ast::Expr)
         _ => None,
     }
 }
+
+/// The expressions of such an assignment: those in its subscripts, and then its value.
+pub fn assigned_element_mut(value: &mut ast::Expr) -> Vec<&mut ast::Expr> {
+    let ast::Expr::BinaryOp { left, right, .. } = value else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    if let ast::Expr::CompoundFieldAccess { access_chain, .. } = left.as_mut() {
+        for access in access_chain {
+            // The binder refuses slices and fields.
+            if let AccessExpr::Subscript(ast::Subscript::Index { index }) = access {
+                found.push(index);
+            }
+        }
+    }
+    found.push(right.as_mut());
+    found
+}

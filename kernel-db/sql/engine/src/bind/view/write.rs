@@ -11,10 +11,14 @@ use super::Resolved;
 use super::columns::aliases;
 use crate::bind::Binder;
 use crate::bind::policies::with_select;
+use crate::bind::rows::{row_fields, row_fields_mut};
+use crate::bind::write::is_default;
+use crate::bind::assignments::refuse_default;
 use crate::bind::stored::{OutputNames, identifier, table_alias};
 use crate::catalog::{Privileges, Relation, TriggerEvent, View};
 use crate::plan::QueryBody;
 use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::clauses::{assigned_element, assigned_element_mut};
 use kernel_sql_syntax::parser::parse_query;
 use kernel_sql_syntax::{ident, object_name, walk};
 use kernel_sql_types::errors::no_column_in;
@@ -36,6 +40,8 @@ struct Simple {
 #[derive(Default)]
 struct Parts<'s> {
     values: Vec<&'s mut ast::Expr>,
+    /// The subqueries that give several columns their values.
+    rows: Vec<&'s mut Box<ast::Query>>,
     from: Option<&'s mut Vec<ast::TableWithJoins>>,
     selection: Option<&'s mut Option<ast::Expr>>,
     returning: Option<&'s mut Vec<SelectItem>>,
@@ -219,7 +225,10 @@ impl Binder<'_> {
         let first = insert.columns.len() - listed;
         if let Some(source) = insert.source.as_deref().filter(|_| listed == 0) {
             let width = match &*source.body {
-                SetExpr::Values(values) => values.rows.first().map_or(0, |row| row.len()),
+                SetExpr::Values(values) => match values.rows.first() {
+                    Some(row) => self.spread_all(row)?.len(),
+                    None => 0,
+                },
                 _ => self
                     .tentatively(|binder| binder.query(source))?
                     .columns
@@ -274,7 +283,14 @@ impl Binder<'_> {
             .values
             .iter()
             .map(|value| SelectItem::UnnamedExpr((**value).clone()));
-        select.projection = values.collect();
+        // EXISTS takes any number of columns.
+        let rows = parts.rows.iter().map(|query| {
+            SelectItem::UnnamedExpr(ast::Expr::Exists {
+                subquery: (**query).clone(),
+                negated: false,
+            })
+        });
+        select.projection = values.chain(rows).collect();
         select
             .projection
             .extend(parts.returning.as_deref().into_iter().flatten().cloned());
@@ -288,7 +304,13 @@ impl Binder<'_> {
         select.from.remove(0);
         let reads = Substitution::run(select, alias, &simple.columns, &simple.base_columns)?;
 
-        let returning = select.projection.split_off(parts.values.len());
+        let mut rows = select.projection.split_off(parts.values.len());
+        let returning = rows.split_off(parts.rows.len());
+        for (query, item) in parts.rows.into_iter().zip(rows) {
+            if let SelectItem::UnnamedExpr(ast::Expr::Exists { subquery, .. }) = item {
+                *query = subquery;
+            }
+        }
         for (value, item) in parts.values.into_iter().zip(select.projection.drain(..)) {
             if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
                 *value = expr;
@@ -366,26 +388,34 @@ impl Simple {
             &self.alias,
         );
         let mut values = Vec::new();
+        let mut rows = Vec::new();
         for ast::Assignment { target, value } in &mut update.assignments {
-            match target {
-                ast::AssignmentTarget::ColumnName(name) => self.rename_to_base(name)?,
-                ast::AssignmentTarget::Tuple(names) => {
-                    names
-                        .iter_mut()
-                        .try_for_each(|name| self.rename_to_base(name))?;
-                }
+            let is_list = matches!(target, ast::AssignmentTarget::Tuple(_));
+            let names = match target {
+                ast::AssignmentTarget::ColumnName(name) => std::slice::from_mut(name),
+                ast::AssignmentTarget::Tuple(names) => names.as_mut_slice(),
+            };
+            for name in names.iter_mut() {
+                self.rename_to_base(name)?;
             }
-            match value {
-                ast::Expr::Tuple(fields) => values.extend(fields),
-                one => values.push(one),
+            if names.iter().any(|name| name.0.len() > 1) {
+                refuse_default(value, "a subfield")?;
+            }
+            if let Some((_, element)) = assigned_element(value) {
+                refuse_default(element, "an array element")?;
+                values.extend(assigned_element_mut(value));
+            } else if is_list && row_fields(value).is_some() {
+                values.extend(row_fields_mut(value));
+            } else {
+                match (value, names.len()) {
+                    (ast::Expr::Subquery(query), 2..) => rows.push(query),
+                    (one, _) => values.push(one),
+                }
             }
         }
         // DEFAULT means the default of the view's column, which has none.
-        for value in &mut values {
-            if matches!(value, ast::Expr::Identifier(id) if id.quote_style.is_none() && ident(id) == "default")
-            {
-                **value = ast::Expr::value(ast::Value::Null);
-            }
+        for value in values.iter_mut().filter(|value| is_default(value)) {
+            **value = ast::Expr::value(ast::Value::Null);
         }
         let from = update.from.as_mut().map(|from| match from {
             ast::UpdateTableFromKind::AfterSet(list)
@@ -393,6 +423,7 @@ impl Simple {
         });
         Ok(Parts {
             values,
+            rows,
             from,
             selection: Some(&mut update.selection),
             returning: update.returning.as_mut(),
@@ -407,6 +438,7 @@ impl Simple {
         }
         Parts {
             values: Vec::new(),
+            rows: Vec::new(),
             from: delete.using.as_mut(),
             selection: Some(&mut delete.selection),
             returning: delete.returning.as_mut(),
