@@ -102,7 +102,12 @@ impl OpenExplicit {
             return Err(Error::limit_exceeded(message).hint("RELEASE those that are not needed"));
         }
         let mark = self.txn.savepoint();
-        self.savepoints.push(Savepoint { name, mark, settings, mode: self.mode });
+        self.savepoints.push(Savepoint {
+            name,
+            mark,
+            settings,
+            mode: self.mode,
+        });
         Ok(())
     }
 
@@ -173,7 +178,10 @@ impl OpenExplicit {
     }
 
     fn check_in_savepoint(&self, modes: Modes) -> Result<()> {
-        let message = if modes.isolation.is_some_and(|level| level != self.mode.isolation) {
+        let message = if modes
+            .isolation
+            .is_some_and(|level| level != self.mode.isolation)
+        {
             "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction"
         } else if self.mode.read_only && modes.read_only == Some(false) {
             "cannot set transaction read-write mode inside a read-only transaction"

@@ -130,7 +130,8 @@ impl Reader {
             let handle = match rows.map_err(|_| Error::internal("a thread of COPY has panicked"))? {
                 Rows::Encoded(handle) => handle,
                 Rows::Values(values, ended) => {
-                    self.insert_values(load, &values, &batch.lines, failure).await?;
+                    self.insert_values(load, &values, &batch.lines, failure)
+                        .await?;
                     return ended;
                 }
             };

@@ -177,7 +177,11 @@ fn check_inputs_stay(existing: &FunctionDef, def: &FunctionDef) -> Result<()> {
         } else {
             continue;
         };
-        let keyword = if def.options.is_procedure { "PROCEDURE" } else { "FUNCTION" };
+        let keyword = if def.options.is_procedure {
+            "PROCEDURE"
+        } else {
+            "FUNCTION"
+        };
         return Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message)
             .hint(format!("Use DROP {keyword} {} first.", def.name)));
     }

@@ -19,7 +19,11 @@ const VALUES_MAX: u64 = 1 << 16;
 type Place = (u32, Bytes);
 
 enum Step {
-    Values { series: Series, run: Run, version: u64 },
+    Values {
+        series: Series,
+        run: Run,
+        version: u64,
+    },
     Set(Position),
     Read(Option<Bytes>),
 }
@@ -62,7 +66,10 @@ impl Sequences {
     pub(super) fn next(&mut self, place: &Place, series: Series) -> Replayed<Option<i64>> {
         let log = self.logs.entry(place.clone()).or_default();
         let mut unused = None;
-        while let Some(Step::Values { series: old, run, .. }) = log.steps.get(log.at) {
+        while let Some(Step::Values {
+            series: old, run, ..
+        }) = log.steps.get(log.at)
+        {
             if !old.has_rules_of(&series) {
                 // ALTER SEQUENCE has come between.
                 if log.used == 0 {

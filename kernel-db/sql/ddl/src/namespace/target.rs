@@ -102,7 +102,9 @@ pub(crate) fn find_overload(
         // After PROCEDURE or ROUTINE, a signature without modes may also list the OUT arguments.
         let may_list_all = !has_modes && matches!(kind, Kind::Procedure | Kind::Routine);
         let lists_all = |def: &FunctionDef| {
-            may_list_all && crate::function::is_named_by(def, kind) && def.args.iter().map(|arg| &arg.data_type).eq(&types)
+            may_list_all
+                && crate::function::is_named_by(def, kind)
+                && def.args.iter().map(|arg| &arg.data_type).eq(&types)
         };
         overloads.retain(|def| def.arg_types() == types || lists_all(def));
     } else if matches!(kind, Kind::Function | Kind::Procedure) {

@@ -126,12 +126,19 @@ impl Chosen {
     pub fn of(def: &Arc<FunctionDef>, call: &Call<'_>, count: usize) -> Option<Self> {
         let listed = listed(def, call.lists_outputs);
         let packs = def.options.variadic && call.is_positional() && count >= listed.len();
-        let last_input = listed.iter().rposition(|arg| matches!(arg.mode, ArgMode::In | ArgMode::InOut));
+        let last_input = listed
+            .iter()
+            .rposition(|arg| matches!(arg.mode, ArgMode::In | ArgMode::InOut));
         let packed = last_input.filter(|_| packs);
         let positions = match packed {
-            Some(array) => (0..listed.len()).chain(std::iter::repeat(array)).take(count).collect(),
+            Some(array) => (0..listed.len())
+                .chain(std::iter::repeat(array))
+                .take(count)
+                .collect(),
             None => {
-                let parameters = listed.iter().map(|a| (a.name.as_str(), a.default.is_some()));
+                let parameters = listed
+                    .iter()
+                    .map(|a| (a.name.as_str(), a.default.is_some()));
                 call.positions(count, &Vec::from_iter(parameters))?
             }
         };

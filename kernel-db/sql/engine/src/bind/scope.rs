@@ -1,11 +1,13 @@
 //! Names that a query level can see.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 
 use sqlparser::ast;
 
 use super::record_fields::expanded_record;
 use super::rows::{with_names, with_names_unless};
+use super::stored::identifier;
 use super::stored_names::with_current_name;
 use super::{Binder, Typed};
 use crate::functions::set::Columns;
@@ -494,7 +496,7 @@ impl Binder<'_> {
                 };
                 values.extend(self.all_fields(record)?.into_iter().map(field));
             } else if let ast::Expr::QualifiedWildcard(name, _) = value
-                && let Some(fields) = self.spread(name)
+                && let Some(fields) = self.spread_star(name)?
             {
                 values.extend(fields);
             } else {
@@ -502,6 +504,32 @@ impl Binder<'_> {
             }
         }
         Ok(Cow::Owned(values))
+    }
+
+    /// For `name.*` in VALUES: the fields of a record variable, or the columns of a table.
+    fn spread_star(&mut self, name: &ast::ObjectName) -> Result<Option<Vec<ast::Expr>>> {
+        // CREATE VIEW spreads each star. One that is left in stored text means the whole row.
+        if self.in_view {
+            return Ok(None);
+        }
+        if let Some(fields) = self.spread(name) {
+            return Ok(Some(fields));
+        }
+        let (_, alias) = kernel_sql_syntax::object_name(name)?;
+        let Some(columns) = self.columns_of_alias(&alias)? else {
+            return Ok(None);
+        };
+        let mut names = HashSet::new();
+        if !columns.iter().all(|(column, _)| names.insert(column)) {
+            let what = format!("{alias}.* in VALUES with two columns of one name");
+            return Err(Error::unsupported(what).hint("give the columns different names"));
+        }
+        let qualified = |(column, _): &(String, Typed)| {
+            ast::Expr::CompoundIdentifier(vec![identifier(&alias), identifier(column)])
+        };
+        let columns = Vec::from_iter(columns.iter().map(qualified));
+        self.note_values_star(name, &columns);
+        Ok(Some(columns))
     }
 
     /// 42702 for `name.*` where the name is a record's too.

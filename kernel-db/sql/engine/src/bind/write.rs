@@ -144,18 +144,22 @@ impl Binder<'_> {
             && query.order_by.is_none()
             && query.limit_clause.is_none()
         {
-            let is_uneven = |row: &[ast::Expr]| row.len() != values.rows[0].len();
-            if self.condensed.is_none() && values.rows.iter().any(|row| is_uneven(row)) {
-                return Err(super::query::uneven_values());
+            let width = self.spread_all(&values.rows[0])?.len();
+            if self.condensed.is_none() {
+                for row in &values.rows[1..] {
+                    if self.spread_all(row)?.len() != width {
+                        return Err(super::query::uneven_values());
+                    }
+                }
             }
             let mut rows = Vec::with_capacity(values.rows.len());
             self.scopes.push(Scope::default());
             let bound = super::lists::each_row(self, &values.rows, |binder, row| {
-                if is_uneven(row) {
+                let row = binder.spread_all(row)?;
+                if row.len() != width {
                     return Err(super::query::uneven_values());
                 }
                 binder.reserve(table.columns.len().saturating_sub(row.len()))?;
-                let row = binder.spread_all(row)?;
                 rows.push(binder.full_row(table, targets, Some(&row))?);
                 Ok(())
             });

@@ -177,7 +177,9 @@ impl Zone {
             Self::Abbreviated(short) => {
                 let of_zone = Self::Rules(short.rules.clone()).offset_of(local);
                 let at = local.micros() - i128::from(of_zone) * i128::from(MICROS_PER_SECOND);
-                return short.offset_at(instant(in_jiff_range(at))).unwrap_or(of_zone);
+                return short
+                    .offset_at(instant(in_jiff_range(at)))
+                    .unwrap_or(of_zone);
             }
         };
         let mut local = Civil::from_micros(in_jiff_range(local.micros()));

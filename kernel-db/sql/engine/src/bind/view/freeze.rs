@@ -21,7 +21,7 @@ use crate::prepare::Prepared;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_query;
 use kernel_sql_syntax::print::query_text;
-use kernel_sql_syntax::{ident, object_name, walk};
+use kernel_sql_syntax::{ident, name_span, object_name, walk};
 use kernel_sql_types::errors::{no_parameter, repeated_column};
 
 /// What the catalogue stores of a view's query.
@@ -177,8 +177,43 @@ impl VisitorMut for Survey {
     }
 }
 
+impl Resolved {
+    /// Replaces each `table.*` in the VALUES lists of `body` by its columns.
+    fn spread_values(&self, body: &mut SetExpr) {
+        match body {
+            SetExpr::Values(values) => {
+                for row in &mut values.rows {
+                    for value in std::mem::take(&mut row.content) {
+                        match self.columns_of_star(&value) {
+                            Some(columns) => row.content.extend_from_slice(columns),
+                            None => row.content.push(value),
+                        }
+                    }
+                }
+            }
+            SetExpr::SetOperation { left, right, .. } => {
+                self.spread_values(left);
+                self.spread_values(right);
+            }
+            _ => {}
+        }
+    }
+
+    fn columns_of_star(&self, value: &ast::Expr) -> Option<&Vec<ast::Expr>> {
+        let ast::Expr::QualifiedWildcard(name, _) = value else {
+            return None;
+        };
+        self.stars.get(&name_span(name).start)
+    }
+}
+
 impl VisitorMut for Resolved {
     type Break = ();
+
+    fn post_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
+        self.spread_values(&mut query.body);
+        ControlFlow::Continue(())
+    }
 
     fn post_visit_select(&mut self, select: &mut ast::Select) -> ControlFlow<()> {
         for item in std::mem::take(&mut select.projection) {
@@ -240,6 +275,19 @@ impl Binder<'_> {
         let mut inner = self.scopes[level + 1..].iter().flat_map(|s| &s.tables);
         if !resolved.merged.contains(&name) && !inner.any(|table| table.alias == alias) {
             resolved.columns.insert(id.span.start, qualified);
+        }
+    }
+
+    /// Notes the columns of `name.*` in VALUES, while a view is being defined.
+    pub(in crate::bind) fn note_values_star(
+        &mut self,
+        name: &ast::ObjectName,
+        columns: &[ast::Expr],
+    ) {
+        if let Some(resolved) = &mut self.resolved {
+            resolved
+                .stars
+                .insert(name_span(name).start, columns.to_vec());
         }
     }
 

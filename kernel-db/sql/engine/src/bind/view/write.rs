@@ -10,11 +10,11 @@ use sqlparser::ast::{self, ObjectName, SelectItem, SetExpr, Statement, TableFact
 use super::Resolved;
 use super::columns::aliases;
 use crate::bind::Binder;
+use crate::bind::assignments::refuse_default;
 use crate::bind::policies::with_select;
 use crate::bind::rows::{row_fields, row_fields_mut};
-use crate::bind::write::is_default;
-use crate::bind::assignments::refuse_default;
 use crate::bind::stored::{OutputNames, identifier, table_alias};
+use crate::bind::write::is_default;
 use crate::catalog::{Privileges, Relation, TriggerEvent, View};
 use crate::plan::QueryBody;
 use kernel_base::error::{Error, Result};

@@ -168,7 +168,12 @@ pub(in crate::ddl) fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
         let inputs = all.into_iter().filter(|(mode, _)| *mode != Some("out"));
         args = Some(inputs.map(|(_, data_type)| data_type).collect());
     }
-    Ok(Target { kind, parts, args, has_modes })
+    Ok(Target {
+        kind,
+        parts,
+        args,
+        has_modes,
+    })
 }
 
 fn argument_mode(p: &mut Parser<'_>) -> Option<&'static str> {
