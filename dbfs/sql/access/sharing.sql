@@ -48,15 +48,6 @@ REVOKE EXECUTE ON FUNCTION fs.rebind_roles() FROM PUBLIC;
 
 -- The quota's triggers write a table that their caller may only read. The service's third migration
 -- resets them if it runs again, so each installation repeats this.
-DO $$
-DECLARE
-    name text;
-BEGIN
-    -- The kernel's ALTER FUNCTION cannot change these properties.
-    FOREACH name IN ARRAY ARRAY['fs.charge()', 'fs.credit()'] LOOP
-        EXECUTE format('CREATE OR REPLACE FUNCTION %s RETURNS trigger LANGUAGE plpgsql
-                        SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS %L',
-                       name, (SELECT prosrc FROM pg_proc WHERE oid = name::regprocedure::oid));
-    END LOOP;
-END $$;
+ALTER FUNCTION fs.charge() SECURITY DEFINER SET search_path = pg_catalog, pg_temp;
+ALTER FUNCTION fs.credit() SECURITY DEFINER SET search_path = pg_catalog, pg_temp;
 REVOKE EXECUTE ON FUNCTION fs.charge(), fs.credit() FROM PUBLIC;

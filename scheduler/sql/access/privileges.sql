@@ -1,17 +1,18 @@
 -- Who may call each procedure. This file is loaded last.
 
--- Makes procedures of the schema sched SECURITY DEFINER. The kernel's ALTER FUNCTION cannot.
+-- Makes procedures of the schema sched SECURITY DEFINER.
 CREATE OR REPLACE FUNCTION sched.make_definers(in_names text[])
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    definition text;
+    signature text;
 BEGIN
-    FOREACH definition IN ARRAY ARRAY(
-        SELECT pg_get_functiondef(p.oid) FROM pg_proc p
+    FOREACH signature IN ARRAY ARRAY(
+        SELECT p.oid::regprocedure::text FROM pg_proc p
         JOIN pg_namespace n ON n.oid = p.pronamespace
         WHERE n.nspname = 'sched' AND p.proname::text = ANY (in_names) AND NOT p.prosecdef)
     LOOP
-        EXECUTE definition || ' SECURITY DEFINER SET search_path = pg_catalog, pg_temp';
+        EXECUTE format('ALTER FUNCTION %s SECURITY DEFINER SET search_path = pg_catalog, pg_temp',
+                       signature);
     END LOOP;
 END
 $$;

@@ -15,30 +15,19 @@ pub(super) fn function_options(
     returns_set: bool,
 ) -> Result<FunctionOptions> {
     let mut options = FunctionOptions {
-        volatility: match create.behavior {
-            Some(FunctionBehavior::Immutable) => Volatility::Immutable,
-            Some(FunctionBehavior::Stable) => Volatility::Stable,
-            Some(FunctionBehavior::Volatile) | None => Volatility::Volatile,
-        },
-        parallel: match create.parallel {
-            Some(FunctionParallel::Safe) => Parallel::Safe,
-            Some(FunctionParallel::Restricted) => Parallel::Restricted,
-            Some(FunctionParallel::Unsafe) | None => Parallel::Unsafe,
-        },
+        volatility: create.behavior.as_ref().map(volatility).unwrap_or_default(),
+        parallel: create.parallel.as_ref().map(parallel).unwrap_or_default(),
         security_definer: create.security == Some(ast::FunctionSecurity::Definer),
         ..FunctionOptions::default()
     };
     for param in &create.set_params {
         match &param.value {
             FunctionSetValue::Values(value) if is_cost(&param.name) => {
-                options.cost = Some(positive("COST", value)?)
+                options.cost = Some(positive("COST", number(value))?)
             }
-            _ if is_rows(&param.name) && !returns_set => {
-                let message = "ROWS is not applicable when function does not return a set";
-                return Err(Error::invalid_parameter(message));
-            }
+            _ if is_rows(&param.name) && !returns_set => return Err(no_set()),
             FunctionSetValue::Values(value) if is_rows(&param.name) => {
-                options.rows = Some(positive("ROWS", value)?)
+                options.rows = Some(positive("ROWS", number(value))?)
             }
             FunctionSetValue::Values(values) => {
                 let values: Vec<String> = values.iter().map(literal).collect();
@@ -56,10 +45,36 @@ pub(super) fn function_options(
     Ok(options)
 }
 
-fn positive(option: &str, values: &[ast::Expr]) -> Result<f64> {
+pub(super) fn volatility(given: &FunctionBehavior) -> Volatility {
+    match given {
+        FunctionBehavior::Immutable => Volatility::Immutable,
+        FunctionBehavior::Stable => Volatility::Stable,
+        FunctionBehavior::Volatile => Volatility::Volatile,
+    }
+}
+
+pub(super) fn parallel(given: &FunctionParallel) -> Parallel {
+    match given {
+        FunctionParallel::Safe => Parallel::Safe,
+        FunctionParallel::Restricted => Parallel::Restricted,
+        FunctionParallel::Unsafe => Parallel::Unsafe,
+    }
+}
+
+pub(super) fn no_set() -> Error {
+    Error::invalid_parameter("ROWS is not applicable when function does not return a set")
+}
+
+fn number(values: &[ast::Expr]) -> f64 {
     let number = values.first().and_then(|e| e.to_string().parse().ok());
-    let number = number.filter(|n: &f64| *n > 0.0 && n.is_finite());
-    number.ok_or_else(|| Error::invalid_parameter(format!("{option} must be positive")))
+    number.unwrap_or_default()
+}
+
+pub(super) fn positive(option: &str, number: f64) -> Result<f64> {
+    if number > 0.0 && number.is_finite() {
+        return Ok(number);
+    }
+    Err(Error::invalid_parameter(format!("{option} must be positive")))
 }
 
 /// A setting's value as a string literal.

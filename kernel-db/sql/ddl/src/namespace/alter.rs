@@ -102,6 +102,7 @@ pub(crate) fn alter_object(
     action: &Action,
 ) -> Result<()> {
     match (action, object) {
+        (Action::Attributes(all), _) => super::attributes::alter(change, object.oid(), all),
         (Action::Owner(new), _) => change_owner(change, object, new),
         (Action::Rename(name), Object::Database(old)) => rename_database(change, old, name),
         (Action::Rename(name), Object::Schema(old)) => rename_schema(change, old, name),

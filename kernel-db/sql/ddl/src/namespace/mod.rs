@@ -2,6 +2,7 @@
 //! object: COMMENT, RENAME, SET SCHEMA and OWNER.
 
 mod alter;
+mod attributes;
 mod comment;
 mod database;
 mod drop;

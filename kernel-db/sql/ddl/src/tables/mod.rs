@@ -39,6 +39,7 @@ pub(crate) use drop::{drop_column, drop_sequence, remove_tables};
 pub(crate) use foreign_keys::{drop_replaced_key_indexes, remove_foreign_key};
 pub(crate) use materialized::{check_no_personal_source, create_materialized, refresh};
 pub(crate) use personal::{check_personal_tables, note_former_columns};
+pub(crate) use reindex::rebuild_indexes_calling;
 pub(crate) use sequence::owned_sequences;
 pub(crate) use storage::{rewrite, validate_rows};
 pub(crate) use trigger::check_conditions;

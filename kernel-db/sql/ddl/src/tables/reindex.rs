@@ -11,7 +11,9 @@ use super::{
 };
 use crate::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Catalog, Index, IndexState, Relation, Table, no_schema};
+use kernel_sql_engine::bind::bind_definition;
+use kernel_sql_engine::catalog::{Catalog, Dependencies, Index, IndexState, Key, Relation, Table, no_schema};
+use kernel_sql_engine::plan::Expr;
 use kernel_sql_syntax::ddl::reindex::{Reindex, Scope};
 use kernel_sql_syntax::ddl::tables::{Name, RelationKind};
 
@@ -93,6 +95,43 @@ fn tables(catalog: &Catalog, scope: Scope, name: &Name) -> Result<Vec<Arc<Table>
                 .collect())
         }
     }
+}
+
+/// Rebuilds the indexes whose entries depend on a function's results, also through other functions.
+pub(crate) fn rebuild_indexes_calling(change: &mut Change<'_>, function: u32) -> Result<()> {
+    let catalog = change.shared();
+    for table in catalog.tables() {
+        for index in table.indexes.iter().filter(|index| index.is_written()) {
+            if !calls(&catalog, table, index, function) {
+                continue;
+            }
+            if index.state != IndexState::Ready {
+                let message = format!("index \"{}\" calls the function and is being built", index.name);
+                return Err(Error::new(sqlstate::OBJECT_IN_USE, message).hint("wait until CREATE INDEX has ended"));
+            }
+            rebuild(change, table, index)?;
+        }
+    }
+    Ok(())
+}
+
+fn calls(catalog: &Arc<Catalog>, table: &Table, index: &Index, function: u32) -> bool {
+    let expressions = index.columns.iter().flat_map(|key| &key.expression);
+    expressions.chain(&index.predicate).any(|text| {
+        let catalog = catalog.as_owner_of(table);
+        let ((), read) = Dependencies::record(&catalog, || {
+            let Ok(bound) = bind_definition(&catalog, table, text, None, "") else {
+                return;
+            };
+            bound.expr.walk(&mut |expr| {
+                if let Expr::Routine(call) = expr {
+                    // A body that fails to compile has its lookups recorded too.
+                    let _ = call.def.compiled(&catalog);
+                }
+            });
+        });
+        read.contains(Key::object(function)) || read.contains(Key::ALL)
+    })
 }
 
 fn rebuild(change: &mut Change<'_>, table: &Table, old: &Index) -> Result<()> {

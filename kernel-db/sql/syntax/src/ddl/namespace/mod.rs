@@ -1,6 +1,7 @@
 //! Statements about databases, schemas, views and temporary objects, and those that apply to every
 //! kind of object: COMMENT, RENAME, SET SCHEMA and OWNER.
 
+mod attributes;
 pub(super) mod parse;
 
 use sqlparser::ast::{self, ObjectName};
@@ -87,6 +88,22 @@ pub enum Action {
     Set(String, SettingValue),
     /// None: RESET ALL.
     Reset(Option<String>),
+    /// The clauses of ALTER FUNCTION, in their order.
+    Attributes(Vec<Attribute>),
+}
+
+/// A clause of ALTER FUNCTION that CREATE FUNCTION has too.
+#[derive(Debug)]
+pub enum Attribute {
+    Volatility(ast::FunctionBehavior),
+    Strict(bool),
+    SecurityDefiner(bool),
+    Leakproof(bool),
+    Parallel(ast::FunctionParallel),
+    Cost(f64),
+    Rows(f64),
+    /// [`Action::Set`] or [`Action::Reset`].
+    Setting(Action),
 }
 
 #[derive(Debug)]

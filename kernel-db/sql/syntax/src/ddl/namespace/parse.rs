@@ -286,10 +286,6 @@ fn alter(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
 }
 
 fn action(p: &mut Parser<'_>, kind: Kind) -> Parsed<Option<Action>> {
-    let has_settings = matches!(
-        kind,
-        Kind::Database | Kind::Function | Kind::Procedure | Kind::Routine
-    );
     let has_schema = !matches!(kind, Kind::Database | Kind::Schema);
     Ok(Some(if eat(p, "rename to") {
         Action::Rename(name(p)?)
@@ -300,8 +296,10 @@ fn action(p: &mut Parser<'_>, kind: Kind) -> Parsed<Option<Action>> {
         Action::RenameColumn(old, name(p)?)
     } else if has_schema && eat(p, "set schema") {
         Action::SetSchema(name(p)?)
-    } else if has_settings {
+    } else if kind == Kind::Database {
         return setting_action(p);
+    } else if matches!(kind, Kind::Function | Kind::Procedure | Kind::Routine) {
+        return super::attributes::attributes(p);
     } else {
         return Ok(None);
     }))
