@@ -28,6 +28,10 @@ pub enum Format {
     RightStarts,
     /// The journal's notes of writes without capture, and of schema changes.
     Notes,
+    /// `IndexMethod::Brin` in the catalogue.
+    BrinIndexes,
+    /// The type `pg_lsn` in the catalogue and in rows.
+    LogPositions,
 }
 
 impl Format {
@@ -40,6 +44,8 @@ impl Format {
             Self::IrreversibleTables => 16,
             Self::RightStarts => 16,
             Self::Notes => 16,
+            Self::BrinIndexes => 16,
+            Self::LogPositions => 16,
         }
     }
 

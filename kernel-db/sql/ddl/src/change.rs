@@ -365,6 +365,9 @@ impl Change<'_> {
             if let Some(rules) = &before.branch {
                 crate::branch::check_change(rules, before.object(oid), self.catalog.object(oid))?;
             }
+            if let Some(object) = self.catalog.object(oid) {
+                crate::formats::check(self, object)?;
+            }
             self.lock_changed(before.object(oid), oid)?;
         }
         let is_online = self.is_alone() && tag == "CREATE INDEX" && before.branch.is_none();

@@ -225,6 +225,7 @@ fn function_def(
     def.options.variadic = is_variadic(create, &def)?;
     def.options.is_trigger = is_trigger(create, &def)?;
     def.check_polymorphic_result()?;
+    refuse_cstring(&def)?;
     if let Some(CreateFunctionBody::Return(_)) = create.function_body {
         if def.is_polymorphic() {
             let message =
@@ -262,6 +263,20 @@ fn function_def(
     let has_no_role = change.catalog.scope().actor.is_anonymous();
     def.options.owner = has_no_role.then(|| change.env.user().to_string());
     Ok(def)
+}
+
+/// As in PostgreSQL, only a built-in function takes or returns a `cstring`.
+fn refuse_cstring(def: &FunctionDef) -> Result<()> {
+    let types = def.args.iter().map(|arg| arg.data_type);
+    let mut types = types.chain([def.returns.data_type]);
+    if !types.any(|of| of.scalar() == DataType::Cstring) {
+        return Ok(());
+    }
+    let code = match def.language {
+        Language::Sql => sqlstate::INVALID_FUNCTION_DEFINITION,
+        Language::Plpgsql => sqlstate::FEATURE_NOT_SUPPORTED,
+    };
+    Err(Error::new(code, "functions cannot accept or return type cstring").hint("use text"))
 }
 
 /// Compiles the new function. As in PostgreSQL, a plpgsql body may name what does not exist yet.

@@ -17,6 +17,7 @@ mod erase;
 mod erase_restored;
 mod erase_snapshot;
 mod extension;
+mod formats;
 mod function;
 mod lock_table;
 mod namespace;

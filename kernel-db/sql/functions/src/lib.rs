@@ -11,6 +11,7 @@ pub mod aggregate;
 mod arithmetic;
 mod array;
 mod bits;
+pub mod brin;
 mod bytes;
 mod casts;
 mod crypto;
@@ -44,7 +45,9 @@ mod subscripts;
 pub mod text_search;
 mod trigonometry;
 pub mod trigram;
+mod type_io;
 mod uuids;
+mod wal;
 
 pub use casts::{
     CURRENT_NAME, READ_TIME, STABLE_CAST, char_code, current_name, default_output_cast, read_time,

@@ -32,6 +32,8 @@ static SUBJECTS: &[&[Overload]] = &[
     super::string::FUNCTIONS,
     super::text_search::FUNCTIONS,
     super::trigonometry::FUNCTIONS,
+    super::type_io::FUNCTIONS,
+    super::wal::FUNCTIONS,
 ];
 
 type Index = HashMap<&'static str, Vec<&'static Overload>>;

@@ -40,6 +40,7 @@ fn texts(data_type: DataType) -> &'static str {
         Json | Jsonb => r#"null|true|"[ab]?"|-?[01](\.0)?|\[([12](,"a")?)?\]|\{("[ab]":[12])?\}"#,
         Tsvector => "([abé]{1,2}(:[1-3][AB]?(,[1-3])?)? ){0,3}",
         Tsquery => r"(!?[abé](:[*A])?( (\||<->|<2>) (a|!\(a & b\))){0,2})?",
+        PgLsn => "[01F]{1,8}/[01f]{1,8}",
         Regconfig => "simple|english|german|7",
         Int2Vector | OidVector => "([0-2] ){0,3}",
         _ => r#"[ab "\\{,é]{0,3}|NULL"#,

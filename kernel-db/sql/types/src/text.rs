@@ -267,7 +267,7 @@ fn without_nul(text: &str) -> Result<&str> {
     Ok(text)
 }
 
-fn invalid(text: &str, to: DataType) -> Error {
+pub(crate) fn invalid(text: &str, to: DataType) -> Error {
     Error::new(
         sqlstate::INVALID_TEXT_REPRESENTATION,
         format!("invalid input syntax for type {to}: \"{text}\""),

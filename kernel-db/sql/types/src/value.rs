@@ -177,6 +177,7 @@ impl Value {
             | (Value::Timestamptz(_), DataType::Timestamptz)
             | (Value::Bytea(_), DataType::Bytea)
             | (Value::Text(_), DataType::Varchar | DataType::Name | DataType::Char)
+            | (Value::Text(_), DataType::Cstring)
             | (Value::Record(_), DataType::Record)
             | (Value::Oid(_), DataType::Xid) => true,
             _ => self.data_type() == data_type,

@@ -4,7 +4,7 @@ use super::alter::{put_under_free_name, stored};
 use super::target::wrong_kind;
 use crate::Change;
 use crate::constants::fixed;
-use crate::tables::revise_triggers;
+use crate::tables::{check_storable, revise_triggers};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::view::{Definition, check, define};
@@ -14,6 +14,7 @@ use kernel_sql_engine::catalog::{
 use kernel_sql_syntax::ddl::namespace::{CreateView, Kind};
 use kernel_sql_syntax::object_name;
 use kernel_sql_syntax::parser::parse_query;
+use kernel_sql_types::DataType;
 use kernel_sql_types::errors::no_column;
 
 /// The stored form of a new query. Its users will not need the right to its schemas, so its
@@ -24,6 +25,10 @@ pub(crate) fn define_query(
     names: &[String],
 ) -> Result<Definition> {
     let mut definition = define(&change.shared(), query, names)?;
+    let is_cstring = |column: &&ColumnDef| column.data_type.scalar() == DataType::Cstring;
+    if let Some(column) = definition.columns.iter().find(is_cstring) {
+        check_storable(column)?;
+    }
     definition.text = fixed(change, definition.text, Place::Query)?;
     let named = definition.depends.iter();
     for object in named.filter_map(|oid| change.catalog.object(*oid)) {

@@ -154,8 +154,9 @@ fn add_exclusion(
     spec: &ConstraintSpec,
     create: &CreateIndex,
 ) -> Result<()> {
-    if create.method == IndexMethod::Gin {
-        let message = "access method \"gin\" does not support exclusion constraints";
+    if matches!(create.method, IndexMethod::Gin | IndexMethod::Brin) {
+        let method = create.method.name();
+        let message = format!("access method \"{method}\" does not support exclusion constraints");
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let table = change.definition(target.oid)?;

@@ -93,11 +93,14 @@ pub(super) fn check_key(
     class: Option<&str>,
     data_type: DataType,
 ) -> Result<bool> {
-    if method != IndexMethod::Gin {
-        check_ordered(data_type)?;
-        return class.map_or(Ok(false), |class| check_class(class, data_type));
+    match method {
+        IndexMethod::Gin => super::gin::check_class(catalog, class, data_type),
+        IndexMethod::Brin => super::brin::check_class(class, data_type),
+        IndexMethod::Btree | IndexMethod::Hash => {
+            check_ordered(data_type)?;
+            class.map_or(Ok(false), |class| check_class(class, data_type))
+        }
     }
-    super::gin::check_class(catalog, class, data_type)
 }
 
 fn indexed_column(table: &Table, name: &str) -> Result<usize> {
@@ -188,6 +191,8 @@ fn index_key(
     )? {
         made.operator_class.clone_from(&key.operator_class);
     }
+    super::brin::check_class_options(method, key)?;
+    made.class_options.clone_from(&key.class_options);
     made.desc = key.desc == Some(true);
     made.nulls_reversed = key.nulls_first.is_some_and(|first| first != made.desc);
     Ok(made)
@@ -232,15 +237,16 @@ pub(super) fn add_index(
     index.id = take_index_id(&mut table)?;
     index.build = IndexBuild::current(&index);
     index.since = Some(change.next_version());
-    index.state = if online {
+    let is_written = index.is_written();
+    index.state = if online && is_written {
         IndexState::WriteOnly
     } else {
         IndexState::Ready
     };
     table.indexes.push(index.clone());
     change.catalog.put(table);
-    match online {
-        true => Ok(()),
-        false => build_index(change, target, &index),
+    if online || !is_written {
+        return Ok(());
     }
+    build_index(change, target, &index)
 }

@@ -7,6 +7,7 @@
 mod alter;
 mod alter_column;
 mod alter_trigger;
+mod brin;
 mod capture;
 mod columns;
 mod constraints;

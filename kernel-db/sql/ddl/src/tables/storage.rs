@@ -166,6 +166,7 @@ pub(super) fn set_options(
     for option in added.iter().filter(is_stored) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         let message = match name {
+            _ if method == Some(IndexMethod::Brin) => super::brin::option_fault(name, value),
             "fillfactor" if value.parse().is_ok_and(|n: u8| (10..=100).contains(&n)) => None,
             "fillfactor" => Some(format!("value {value} out of bounds for option \"{name}\"")),
             "fastupdate" | "gin_pending_list_limit" if method == Some(IndexMethod::Gin) => {

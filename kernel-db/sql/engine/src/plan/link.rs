@@ -177,6 +177,7 @@ pub fn index_for(table: &Table, columns: &[usize]) -> Option<u16> {
         let keys: Vec<usize> = index.columns.iter().map(|key| key.column).collect();
         index.state == IndexState::Ready
             && !index.is_inverted()
+            && index.method != crate::catalog::IndexMethod::Brin
             && index.predicate.is_none()
             && begins(&keys)
     };

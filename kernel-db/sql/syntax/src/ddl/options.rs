@@ -52,8 +52,9 @@ pub enum IndexMethod {
     #[default]
     Btree,
     Hash,
-    /// It has no entries, and no query uses it.
     Gin,
+    /// It has no entries, and no query uses it.
+    Brin,
 }
 
 impl IndexMethod {
@@ -62,6 +63,7 @@ impl IndexMethod {
             Self::Btree => "btree",
             Self::Hash => "hash",
             Self::Gin => "gin",
+            Self::Brin => "brin",
         }
     }
 }

@@ -72,7 +72,8 @@ fn nulls(index: &Index) -> &'static str {
 fn ordered_key(catalog: &Catalog, table: &Table, column: &IndexColumn, pretty: bool) -> String {
     let class = column.operator_class.as_ref();
     let class = class.map_or_else(String::new, |class| {
-        format!(" {}", super::gin_classes::shown(catalog, class))
+        let options = options(" ", &column.class_options);
+        format!(" {}{options}", super::gin_classes::shown(catalog, class))
     });
     let order = match (column.desc, column.nulls_reversed) {
         (false, false) => "",
@@ -84,14 +85,19 @@ fn ordered_key(catalog: &Catalog, table: &Table, column: &IndexColumn, pretty: b
 }
 
 fn storage_options(index: &Index) -> String {
-    if index.options.is_empty() {
+    options(" WITH ", &index.options)
+}
+
+/// `before` and the list in parentheses, unless that is empty.
+fn options(before: &str, options: &[String]) -> String {
+    if options.is_empty() {
         return String::new();
     }
     let quote = |option: &String| match option.split_once('=') {
         Some((name, value)) if quoted_identifier(value) != value => format!("{name}='{value}'"),
         _ => option.clone(),
     };
-    format!(" WITH ({})", list(index.options.iter().map(quote)))
+    format!("{before}({})", list(options.iter().map(quote)))
 }
 
 /// What follows the word EXCLUDE.

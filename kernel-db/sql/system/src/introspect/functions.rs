@@ -14,7 +14,7 @@ use kernel_base::error::Result;
 use kernel_sql_engine::catalog::oid::oid_of;
 use kernel_sql_engine::catalog::{Catalog, FunctionDef, Relation, system};
 use kernel_sql_engine::functions::overload::{Overload, TEXT_ARRAY, f};
-use kernel_sql_engine::functions::{Eval, FnCtx, catalog_of};
+use kernel_sql_engine::functions::{Eval, FnCtx, brin, catalog_of};
 use kernel_sql_types::DataType::{
     self, Bool, Char, Int4, Name, Oid, Regclass, Regnamespace, Regproc, Regprocedure, Regrole,
     Regtype, Text,
@@ -362,7 +362,8 @@ fn is_collation_visible(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn is_operator_class_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let exists = all_operator_classes()
         .iter()
-        .any(|c| c.0 == oid_of(&args[0]));
+        .any(|c| c.0 == oid_of(&args[0]))
+        || brin::Class::all().any(|class| class.oid == oid_of(&args[0]));
     Ok(
         super::gin_classes::is_visible(catalog_of(ctx), oid_of(&args[0]))
             .or(exists.then_some(true))

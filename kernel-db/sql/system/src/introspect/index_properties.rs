@@ -36,10 +36,10 @@ fn index(args: &[Value], ctx: &FnCtx<'_>) -> Option<Index> {
 fn of_method(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let method = oid_of(&args[0]);
     let has = match &*property(args) {
-        _ if ![oid::BTREE, oid::HASH, oid::GIN].contains(&method) => None,
+        _ if ![oid::BTREE, oid::HASH, oid::GIN, oid::BRIN].contains(&method) => None,
         "can_order" | "can_unique" | "can_include" => Some(method == oid::BTREE),
         "can_multi_col" => Some(method != oid::HASH),
-        "can_exclude" => Some(method != oid::GIN),
+        "can_exclude" => Some(method == oid::BTREE || method == oid::HASH),
         _ => None,
     };
     Ok(has.value())
@@ -48,7 +48,7 @@ fn of_method(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn of_index(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let has = index(args, ctx).and_then(|index| match &*property(args) {
         "clusterable" => Some(index.method == IndexMethod::Btree),
-        "index_scan" | "backward_scan" => Some(index.method != IndexMethod::Gin),
+        "index_scan" | "backward_scan" => Some(matches!(index.method, IndexMethod::Btree | IndexMethod::Hash)),
         "bitmap_scan" => Some(true),
         _ => None,
     });
@@ -70,7 +70,8 @@ fn of_column(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
             "orderable" => Some(is_btree && key.is_some()),
             "distance_orderable" => Some(false),
             "returnable" => Some(is_btree),
-            "search_array" | "search_nulls" => key.map(|_| is_btree),
+            "search_array" => key.map(|_| is_btree),
+            "search_nulls" => key.map(|_| is_btree || index.method == IndexMethod::Brin),
             _ => None,
         }
     });

@@ -37,6 +37,7 @@ pub(super) const HEAP: u32 = 2;
 pub(super) const BTREE: u32 = 403;
 pub(super) const HASH: u32 = 405;
 pub(super) const GIN: u32 = 2742;
+pub(super) const BRIN: u32 = 3580;
 /// The type `trigger`.
 pub(super) const TRIGGER: u32 = 2279;
 pub(super) const SQL: u32 = 14;

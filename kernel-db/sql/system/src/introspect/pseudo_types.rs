@@ -1,4 +1,4 @@
-//! The pseudo-types, such as `cstring` and `anyarray`. No value has one, but `pg_type` lists them,
+//! The pseudo-types, such as `trigger` and `anyarray`. No value has one, but `pg_type` lists them,
 //! and the signatures of functions name them.
 
 use std::sync::LazyLock;

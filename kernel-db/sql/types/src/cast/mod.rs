@@ -126,6 +126,8 @@ pub fn cast_in(
             return Ok(value.clone());
         }
         (Value::Text(text), _) => return from_string(text, to, session),
+        // The output function keeps the padding.
+        (Value::Bpchar(text), DataType::Cstring) => return from_string(text, to, session),
         (Value::Bpchar(text), _) if to != DataType::Bpchar => {
             return from_string(unpadded(text), to, session);
         }

@@ -226,7 +226,7 @@ pub fn skip_value(rest: &mut &[u8], data_type: DataType) -> Result<()> {
         Interval | Uuid => 16,
         Text | Varchar | Bpchar | Name | Char | Bytea | Json | Jsonb | Unknown | Void
         | Composite(_) | Inet | Cidr | Bit | Varbit | Citext | Tid | Tsvector | Tsquery
-        | Regconfig => {
+        | Regconfig | PgLsn | Cstring => {
             return take_bytes(rest, 0).map(drop);
         }
         Numeric => match take::<1>(rest, 0)? {

@@ -4,6 +4,7 @@
 
 pub mod bits;
 pub mod citext;
+pub mod lsn;
 pub mod network;
 pub mod tid;
 
@@ -35,6 +36,7 @@ fn format(data_type: DataType) -> Option<&'static dyn Format> {
         DataType::Bit | DataType::Varbit => &bits::Bits,
         DataType::Citext => &citext::Citext,
         DataType::Tid => &tid::Tid,
+        DataType::PgLsn => &lsn::Lsn,
         DataType::Tsvector => &text_search::VectorFormat,
         DataType::Tsquery => &text_search::QueryFormat,
         DataType::Regconfig => &text_search::ConfigFormat,

@@ -116,6 +116,8 @@ types! {
     Tsvector: 3614, 3643, "tsvector", "tsvector", -1, User, packed::parse, packed::receive;
     Tsquery: 3615, 3645, "tsquery", "tsquery", -1, User, packed::parse, packed::receive;
     Regconfig: 3734, 3735, "regconfig", "regconfig", 4, Number, packed::parse, packed::receive;
+    PgLsn: 3220, 3221, "pg_lsn", "pg_lsn", 8, User, packed::parse, packed::receive;
+    Cstring: 2275, 1263, "cstring", "cstring", -2, Pseudo, text::string, binary::as_text;
     Unknown: 705, 0, "unknown", "unknown", -2, Unknown, text::string, binary::as_text;
     Void: 2278, 0, "void", "void", 4, Pseudo, text::void, binary::as_text;
     Record: 2249, 2287, "record", "record", -1, Pseudo, text::no_input, binary::no_input;

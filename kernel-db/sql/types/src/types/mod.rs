@@ -70,6 +70,8 @@ pub enum DataType {
     Tsvector,
     Tsquery,
     Regconfig,
+    /// A position in PostgreSQL's write-ahead log.
+    PgLsn,
     /// The enum with this id in the catalogue.
     Enum(u32),
     /// The composite type, or the row type of the table or view, with this id.
@@ -82,6 +84,8 @@ pub enum DataType {
     Unknown,
     /// A function's result without columns.
     Void,
+    /// The argument of a type's input function, and the result of its output function.
+    Cstring,
     /// A whole row.
     Record,
     /// Only in signatures of functions. Resolution replaces it by an actual type.
@@ -338,7 +342,7 @@ impl DataType {
 
     /// Whether values can be compared, sorted, grouped and indexed.
     pub fn is_ordered(self) -> bool {
-        !matches!(self.scalar(), DataType::Json | DataType::Void)
+        !matches!(self.scalar(), Self::Json | Self::Void | Self::Cstring)
     }
 
     /// Whether a value of this type can be stored as it is. A `regclass` would keep an old name.

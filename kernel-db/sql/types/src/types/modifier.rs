@@ -52,6 +52,22 @@ impl DataType {
         u32::try_from(typmod.checked_sub(self.typmod_offset())?).ok()
     }
 
+    /// 22023 for a modifier that no declaration of this type gives.
+    pub fn check_modifier(self, modifier: u32) -> Result<()> {
+        let arguments = match self {
+            DataType::Interval => return Ok(()),
+            DataType::Numeric => {
+                let (precision, scale) = precision_and_scale(modifier);
+                vec![precision, scale]
+            }
+            _ => vec![modifier.into()],
+        };
+        if of_arguments(self, &arguments)? == Some(modifier) {
+            return Ok(());
+        }
+        Err(Error::invalid_parameter("invalid type modifier"))
+    }
+
     fn typmod_offset(self) -> i32 {
         match self.scalar() {
             DataType::Varchar | DataType::Bpchar | DataType::Numeric => 4,

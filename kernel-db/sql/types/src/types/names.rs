@@ -13,7 +13,7 @@ pub type UserTypes<'a> = &'a dyn Fn(&ast::ObjectName) -> Option<DataType>;
 const KNOWN_BUT_NOT_BUILT: &str = "\
     aclitem any anyarray anycompatible anycompatiblearray anycompatiblemultirange \
     anycompatiblenonarray anycompatiblerange anyelement anyenum anymultirange anynonarray \
-    anyrange box cid circle cstring datemultirange daterange event_trigger fdw_handler gtsvector \
+    anyrange box cid circle datemultirange daterange event_trigger fdw_handler gtsvector \
     hstore index_am_handler int4multirange int4range int8multirange int8range internal jsonpath \
     language_handler line lseg macaddr macaddr8 money national nchar nummultirange numrange path \
     point polygon refcursor regcollation regdictionary regoper regoperator table_am_handler \
@@ -27,7 +27,8 @@ impl DataType {
     }
 
     /// As [`Self::from_sql`]. `user_types` is asked for names that no built-in type has, and
-    /// for those of the packed types, which users may have taken before they were built in.
+    /// for those of the packed types and `cstring`, which users may have taken before they were
+    /// built in.
     pub fn from_sql_with(
         sql: &ast::DataType,
         user_types: UserTypes<'_>,
@@ -148,7 +149,7 @@ fn custom(name: &ast::ObjectName, user_types: UserTypes<'_>) -> Result<DataType>
     let built_in = DataType::from_internal_name(bare).or_else(|| DataType::from_name(bare));
     // Only the catalogue knows whether an extension's type exists.
     let built_in = built_in.filter(|own| own.scalar() != DataType::Citext);
-    let released = built_in.filter(|own| !own.is_packed());
+    let released = built_in.filter(|of| !of.is_packed() && of.scalar() != DataType::Cstring);
     match released.or_else(|| user_types(name)).or(built_in) {
         Some(data_type) => Ok(data_type),
         None if is_missing(bare) => Err(unsupported(bare)),

@@ -26,6 +26,9 @@ pub struct IndexColumn {
     pub nulls_reversed: bool,
     /// None for the type's default class.
     pub operator_class: Option<String>,
+    /// The parameters of a BRIN class, as `name=value`. They have no effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub class_options: Vec<String>,
 }
 
 impl IndexColumn {
@@ -96,7 +99,7 @@ impl Index {
 
     /// True if every row has an entry and every key is a column.
     pub fn is_plain(&self) -> bool {
-        self.method != IndexMethod::Gin
+        matches!(self.method, IndexMethod::Btree | IndexMethod::Hash)
             && self.predicate.is_none()
             && self.columns.iter().all(|c| c.expression.is_none())
     }

@@ -61,7 +61,7 @@ impl IndexBuild {
 impl Index {
     /// True if a change of a row changes the index's entries.
     pub fn is_written(&self) -> bool {
-        self.method != IndexMethod::Gin || self.build.has_terms
+        matches!(self.method, IndexMethod::Btree | IndexMethod::Hash) || self.build.has_terms
     }
 
     /// True if its entries are `[table][id][position of the key][term][primary key]`.

@@ -179,8 +179,9 @@ impl Reader<'_, '_> {
             "btree" => return Ok(IndexMethod::Btree),
             "hash" => return Ok(IndexMethod::Hash),
             "gin" => return Ok(IndexMethod::Gin),
-            known @ ("gist" | "spgist" | "brin") => Error::unsupported(format!("USING {known}"))
-                .hint("only btree, hash and gin indexes are supported"),
+            "brin" => return Ok(IndexMethod::Brin),
+            known @ ("gist" | "spgist") => Error::unsupported(format!("USING {known}"))
+                .hint("only btree, hash, gin and brin indexes are supported"),
             other => Error::new(
                 sqlstate::UNDEFINED_OBJECT,
                 format!("access method \"{other}\" does not exist"),
@@ -203,9 +204,15 @@ impl Reader<'_, '_> {
         let clauses = ["asc", "desc", "nulls first", "nulls last", "with"];
         let has_class = matches!(self.parser.peek_token_ref().token, Token::Word(_))
             && !clauses.iter().any(|words| self.sees(words));
+        let operator_class = has_class.then(|| self.name()).transpose()?.map(|n| n.name);
+        let mut class_options = Vec::new();
+        if has_class && self.sees_token(&Token::LParen) {
+            class_options = self.storage_options()?;
+        }
         Ok(IndexKey {
             expr,
-            operator_class: has_class.then(|| self.name()).transpose()?.map(|n| n.name),
+            operator_class,
+            class_options,
             desc: self.any(&[("asc", false), ("desc", true)]),
             nulls_first: self.any(&[("nulls first", true), ("nulls last", false)]),
         })

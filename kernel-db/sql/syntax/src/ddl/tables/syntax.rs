@@ -186,6 +186,8 @@ pub struct CreateIndex {
 pub struct IndexKey {
     pub expr: Expr,
     pub operator_class: Option<String>,
+    /// The parameters of the class, as `name=value`.
+    pub class_options: Vec<String>,
     pub desc: Option<bool>,
     pub nulls_first: Option<bool>,
 }

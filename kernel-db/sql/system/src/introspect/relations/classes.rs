@@ -56,6 +56,7 @@ pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
                     relam = match index.method {
                         IndexMethod::Hash => oid::HASH,
                         IndexMethod::Gin => oid::GIN,
+                        IndexMethod::Brin => oid::BRIN,
                         IndexMethod::Btree => oid::BTREE,
                     },
                     relfilenode = class.oid,

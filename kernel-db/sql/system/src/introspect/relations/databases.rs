@@ -61,6 +61,7 @@ pub(super) fn access_methods(rows: &mut Rows<'_>, _: &Catalog) {
     row!(rows; oid = oid::BTREE, amname = "btree", amtype = "i");
     row!(rows; oid = oid::HASH, amname = "hash", amtype = "i");
     row!(rows; oid = oid::GIN, amname = "gin", amtype = "i");
+    row!(rows; oid = oid::BRIN, amname = "brin", amtype = "i");
 }
 
 pub(super) fn tablespaces(rows: &mut Rows<'_>, _: &Catalog) {

@@ -2,7 +2,7 @@
 
 use super::super::rows::{Rows, row};
 use super::Source;
-use kernel_sql_engine::catalog::{Catalog, FunctionArg, IndexColumn, IndexState, Table};
+use kernel_sql_engine::catalog::{Catalog, FunctionArg, IndexColumn, IndexMethod, IndexState, Table};
 
 pub(super) fn source(name: &str) -> Option<Source> {
     Some(match name {
@@ -45,7 +45,7 @@ fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
                             is_unique = index.unique,
                             state = match index.state {
                                 IndexState::WriteOnly => "being filled",
-                                IndexState::Ready if !index.is_written() => "needs REINDEX",
+                                IndexState::Ready if index.method == IndexMethod::Gin && !index.is_written() => "needs REINDEX",
             IndexState::Ready => "ready",
                             },
                         );

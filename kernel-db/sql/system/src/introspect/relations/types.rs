@@ -9,6 +9,7 @@ use super::super::reg;
 use super::super::rows::{Rows, row};
 use kernel_sql_engine::catalog::Object;
 use kernel_sql_engine::catalog::{Catalog, IndexColumn};
+use kernel_sql_engine::functions::brin;
 use kernel_sql_types::{Category, DataType};
 
 /// The operator classes that are no type's default.
@@ -220,6 +221,18 @@ pub(in super::super) fn all_operator_classes() -> Vec<(u32, &'static str, u32, b
 
 pub(super) fn operator_classes(rows: &mut Rows<'_>, catalog: &Catalog) {
     super::super::gin_classes::add_rows(rows, catalog);
+    for class in brin::Class::all() {
+        row!(rows;
+            oid = class.oid,
+            opcmethod = oid::BRIN,
+            opcname = class.name(),
+            opcnamespace = oid::CATALOG_SCHEMA,
+            opcowner = oid::OWNER,
+            opcintype = class.input.oid(),
+            opcdefault = class.is_default(),
+            opckeytype = class.input.oid(),
+        );
+    }
     for (oid, name, input, is_default) in all_operator_classes() {
         row!(rows;
             oid = oid,
