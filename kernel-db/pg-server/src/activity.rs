@@ -1,4 +1,5 @@
-//! What `pg_stat_activity` shows of a connection, and the request to terminate it.
+//! What `pg_stat_activity` and `pg_stat_database` show of a connection, and the request to
+//! terminate it.
 
 use std::cell::{Cell, RefCell};
 use std::task::{Context, Poll, Waker};
@@ -27,6 +28,12 @@ pub struct Activity {
     pub ready_us: Cell<i64>,
     /// The connection ends at this time, because its advisory locks may then be another's.
     pub locks_expire: Cell<Option<Instant>>,
+    /// Its transactions that have committed.
+    pub commits: Cell<u64>,
+    /// Its transactions that have failed or were rolled back.
+    pub rollbacks: Cell<u64>,
+    /// The errors 40P01 that its client got.
+    pub deadlocks: Cell<u64>,
     /// The reason, once the connection is to end.
     terminated: RefCell<Option<Error>>,
     waker: RefCell<Waker>,
@@ -42,6 +49,9 @@ impl Activity {
             aborted: Cell::default(),
             ready_us: Cell::new(now),
             locks_expire: Cell::default(),
+            commits: Cell::default(),
+            rollbacks: Cell::default(),
+            deadlocks: Cell::default(),
             terminated: RefCell::default(),
             waker: RefCell::new(Waker::noop().clone()),
         }
@@ -55,6 +65,25 @@ impl Activity {
         let started = self.transaction_us.get().unwrap_or(now);
         let is_open = status != TransactionStatus::Idle;
         self.transaction_us.set(is_open.then_some(started));
+    }
+
+    #[inline]
+    pub(crate) fn count_commit(&self) {
+        self.commits.set(self.commits.get().wrapping_add(1));
+    }
+
+    pub(crate) fn count_rollback(&self) {
+        self.rollbacks.set(self.rollbacks.get() + 1);
+    }
+
+    /// Counts an error for the client. `is_last` says that its transaction has ended with it.
+    pub(crate) fn count_error(&self, error: &Error, is_last: bool) {
+        if error.sqlstate() == sqlstate::DEADLOCK_DETECTED {
+            self.deadlocks.set(self.deadlocks.get() + 1);
+        }
+        if is_last {
+            self.count_rollback();
+        }
     }
 
     /// Ends the connection with 57P01. Its explicit transaction is rolled back.

@@ -208,6 +208,9 @@ impl Reader {
         self.settle_settings(!open.failed && committed.is_ok());
         committed?;
         let (mode, is_hidden) = (open.mode, open.is_hidden);
+        if open.failed {
+            self.info.activity.count_rollback();
+        }
         let tag = if open.failed { "ROLLBACK" } else { "COMMIT" };
         drop(open);
         self.chain(chain, mode)?;
@@ -218,7 +221,7 @@ impl Reader {
         self.busy("COMMIT".into());
         let committed = open.txn.commit().await;
         self.info.running.borrow_mut().pop_back();
-        committed
+        committed.inspect(|()| self.info.activity.count_commit())
     }
 
     async fn rollback(&mut self, chain: bool) -> Result<Outcome> {
@@ -230,6 +233,7 @@ impl Reader {
         let Some(open) = self.explicit.take() else {
             return Ok(done("ROLLBACK", Some(NO_TRANSACTION)));
         };
+        self.info.activity.count_rollback();
         self.portals.clear();
         let (mode, is_hidden) = (open.mode, open.is_hidden);
         drop(open);

@@ -79,6 +79,7 @@ impl Reader {
         let submitted = self.submit(txn).await;
         self.info.running.borrow_mut().pop_back();
         self.ran(submitted)?;
+        self.info.activity.count_commit();
         self.settle_settings(true);
         self.send_kept().await;
         Ok(())
@@ -187,6 +188,9 @@ impl Reader {
         // The client is shown only the first error.
         let _ = cursor_query::stop(self).await;
         let error = self.show_collected().await.err().unwrap_or(error);
+        self.info
+            .activity
+            .count_error(&error, self.explicit.is_none());
         match &mut self.explicit {
             Some(open) => open.fail(),
             None => self.settle_settings(false),
@@ -252,7 +256,11 @@ impl Reader {
             false => self.commit_explicit(&open).await,
         };
         self.settle_settings(!open.failed && committed.is_ok());
+        if open.failed {
+            self.info.activity.count_rollback();
+        }
         if let Err(error) = committed {
+            self.info.activity.count_error(&error, true);
             self.part.replies.push(Reply::Error(error));
         }
     }

@@ -355,6 +355,11 @@ impl Queue {
         } else {
             Ok(Vec::new())
         };
+        match &outcome {
+            Ok(_) if is_direct || is_general => conn.activity.count_commit(),
+            Ok(_) => {}
+            Err(failed) => conn.activity.count_error(&failed.error, true),
+        }
         let mut part = self.parts.borrow_mut().pop_front().unwrap_or_default();
         self.count_answered(&part, conn);
         let part = part.call.take().map_or(part, Call::into_part);
@@ -369,6 +374,7 @@ impl Queue {
         let Some(part) = parts.front().filter(is_written) else {
             return false;
         };
+        conn.activity.count_commit();
         self.count_answered(part, conn);
         parts.pop_front();
         true

@@ -1,8 +1,63 @@
-//! Connections, locks and sizes as another node sees them.
+//! Connections, their counts, locks and sizes as another node sees them.
 
 use kernel_db::node::Durability;
+use tokio_postgres::NoTls;
 
 use crate::cluster::{Cluster, eventually, query, state};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_node_sums_the_transactions_and_connections_of_all_nodes() {
+    let cluster = Cluster::steady(2, 2, 1, Durability::Memory);
+    let watcher = cluster.connect(1).await;
+    cluster.ready(&watcher).await;
+    query(&watcher, "CREATE DATABASE shop").await;
+    let connect = async |node| {
+        let port = cluster.address(node).port();
+        let url = format!("host=127.0.0.1 port={port} user=dbos dbname=shop");
+        loop {
+            // Another node learns of the database a moment later.
+            if let Ok((client, connection)) = tokio_postgres::connect(&url, NoTls).await {
+                tokio::spawn(connection);
+                return client;
+            }
+        }
+    };
+    let expect = async |expected: &str| {
+        let counts = "SELECT concat_ws('|', numbackends, sessions, xact_commit, xact_rollback, \
+                      deadlocks) FROM pg_stat_database WHERE datname = 'shop'";
+        eventually(&watcher, counts, |row| row == expected).await;
+    };
+    expect("0|0|0|0|0").await;
+    let first = connect(1).await;
+    let second = connect(2).await;
+    query(&first, "CREATE TABLE t (k int4 PRIMARY KEY, v int4)").await;
+    query(&first, "INSERT INTO t VALUES (1, 0), (2, 0)").await;
+    let update = second
+        .prepare("UPDATE t SET v = 1 WHERE k = $1")
+        .await
+        .unwrap();
+    for _ in 0..10 {
+        second.execute(&update, &[&1]).await.unwrap();
+    }
+    query(&first, "BEGIN; SELECT 1; COMMIT; BEGIN; SELECT 2; COMMIT").await;
+    expect("2|2|14|0|0").await;
+
+    query(&first, "BEGIN; DELETE FROM t; ROLLBACK").await;
+    assert_eq!(state(&first, "INSERT INTO t VALUES (1, 0)").await, "23505");
+    assert_eq!(state(&first, "SELECT nothing").await, "42703");
+    assert_eq!(state(&first, "BEGIN; SELECT 1 / 0").await, "22012");
+    query(&first, "COMMIT").await;
+    expect("2|2|14|4|0").await;
+
+    query(&first, "BEGIN; UPDATE t SET v = 2 WHERE k = 1").await;
+    query(&second, "BEGIN; UPDATE t SET v = 2 WHERE k = 2").await;
+    let _ = tokio::join!(
+        first.batch_execute("UPDATE t SET v = 3 WHERE k = 2"),
+        second.batch_execute("UPDATE t SET v = 3 WHERE k = 1"),
+    );
+    drop((first, second));
+    expect("0|2|14|6|1").await;
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_node_lists_cancels_and_terminates_the_connections_of_other_nodes() {

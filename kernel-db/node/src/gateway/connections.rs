@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::protocol::{SignalBackend, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_host::peers::OnLoss;
-use kernel_pg_server::ConnInfo;
+use kernel_pg_server::{Activity, ConnInfo};
 use kernel_sql::catalog::{Catalog, Object};
 use kernel_sql::cluster::Signal;
 
@@ -90,12 +90,34 @@ impl Connection {
     }
 }
 
+/// What `pg_stat_database` counts of some connections.
+#[derive(Clone, Copy, Default)]
+pub struct DatabaseCounts {
+    pub open: u64,
+    /// Open and ended.
+    pub sessions: u64,
+    pub commits: u64,
+    pub rollbacks: u64,
+    pub deadlocks: u64,
+}
+
+impl DatabaseCounts {
+    fn add(&mut self, activity: &Activity) {
+        self.sessions += 1;
+        self.commits += activity.commits.get();
+        self.rollbacks += activity.rollbacks.get();
+        self.deadlocks += activity.deadlocks.get();
+    }
+}
+
 /// The client connections of one event loop.
 pub struct Connections {
     cluster: Rc<Cluster>,
     counter: Rc<StatementCounter>,
     /// By pid.
     connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
+    /// Of the connections that have ended, by the oid of their database.
+    ended: RefCell<BTreeMap<u32, DatabaseCounts>>,
 }
 
 impl Connections {
@@ -104,6 +126,7 @@ impl Connections {
             cluster: Rc::clone(cluster),
             counter: Rc::clone(counter),
             connections: RefCell::default(),
+            ended: RefCell::default(),
         })
     }
 
@@ -153,7 +176,23 @@ impl Connections {
         self.unlock_all(pid);
         if let Some(connection) = self.connections.borrow_mut().remove(&pid) {
             connection.calls.close();
+            let info = &connection.info;
+            let mut ended = self.ended.borrow_mut();
+            let counts = ended.entry(info.scope().database).or_default();
+            counts.add(&info.activity);
+            counts.rollbacks += u64::from(info.activity.transaction_us.get().is_some());
         }
+    }
+
+    /// The counts since the node's start, by the oid of the database.
+    pub fn database_counts(&self) -> BTreeMap<u32, DatabaseCounts> {
+        let mut all = self.ended.borrow().clone();
+        for info in self.list() {
+            let counts = all.entry(info.scope().database).or_default();
+            counts.add(&info.activity);
+            counts.open += 1;
+        }
+        all
     }
 
     /// Removes a connection from the list, while its statements still run.
@@ -168,7 +207,11 @@ impl Connections {
     }
 
     /// DROP DATABASE misses a connection that begins while it runs, or whose node is cut off.
+    /// The counts of dropped databases go too.
     pub fn terminate_in_dropped_databases(&self, catalog: &Catalog) {
+        self.ended
+            .borrow_mut()
+            .retain(|database, _| catalog.object(*database).is_some());
         for connection in self.connections.borrow().values() {
             let database = catalog.object(connection.info.scope().database);
             if database

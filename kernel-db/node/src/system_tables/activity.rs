@@ -16,6 +16,22 @@ impl ClusterStatus {
         connections.iter().map(|info| activity(info)).collect()
     }
 
+    /// This loop's rows of [`kernel_sql::cluster::DATABASE_COUNTS`].
+    pub(super) fn database_count_rows(&self) -> Vec<Vec<Value>> {
+        let all = self.connections.database_counts().into_iter();
+        let rows = all.map(|(database, counts)| {
+            vec![
+                Value::Oid(database),
+                int8(counts.open),
+                int8(counts.sessions),
+                int8(counts.commits),
+                int8(counts.rollbacks),
+                int8(counts.deadlocks),
+            ]
+        });
+        rows.collect()
+    }
+
     /// This loop's rows of `dbos.sessions` and `dbos.statements`.
     pub(super) fn client_rows(&self) -> (Vec<Vec<Value>>, Vec<Vec<Value>>) {
         let (mut sessions, mut statements) = (Vec::new(), Vec::new());

@@ -29,6 +29,9 @@ pub(crate) fn write_pushed(queue: &Queue, conn: &ConnInfo, out: &mut BytesMut) -
         return Ok(());
     }
     drain_ready(ready, queue, out, |call, id, result, out| {
+        if result.is_some() {
+            conn.activity.count_commit();
+        }
         let start = out.len();
         out.extend_from_slice(&[PUSH_MESSAGE, 0, 0, 0, 0]);
         out.extend_from_slice(call.name.as_bytes());

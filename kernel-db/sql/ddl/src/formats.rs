@@ -11,7 +11,8 @@ use kernel_sql_types::DataType;
 pub(super) fn check(change: &Change<'_>, object: &Object) -> Result<()> {
     let what = if !change.may_write(Format::BrinIndexes) && has_brin_index(object) {
         "USING brin"
-    } else if !change.may_write(Format::LogPositions) && types_of(object).contains(&DataType::PgLsn) {
+    } else if !change.may_write(Format::LogPositions) && types_of(object).contains(&DataType::PgLsn)
+    {
         "type pg_lsn in a definition"
     } else {
         return Ok(());
@@ -20,7 +21,10 @@ pub(super) fn check(change: &Change<'_>, object: &Object) -> Result<()> {
 }
 
 fn has_brin_index(object: &Object) -> bool {
-    let mut indexes = object.as_table().into_iter().flat_map(|table| &table.indexes);
+    let mut indexes = object
+        .as_table()
+        .into_iter()
+        .flat_map(|table| &table.indexes);
     indexes.any(|index| index.method == IndexMethod::Brin)
 }
 
@@ -31,10 +35,18 @@ fn types_of(object: &Object) -> Vec<DataType> {
         Object::Table(table) => table.columns.iter().map(of_column).collect(),
         Object::View(view) => view.columns.iter().map(of_column).collect(),
         Object::Domain(def) => vec![of_column(&def.value)],
-        Object::Composite(def) => def.numbered().iter().map(|field| of_column(field.1)).collect(),
+        Object::Composite(def) => def
+            .numbered()
+            .iter()
+            .map(|field| of_column(field.1))
+            .collect(),
         Object::Function(def) => {
             let types = def.args.iter().map(|arg| arg.data_type);
-            let state = def.options.aggregate.iter().map(|aggregate| aggregate.state);
+            let state = def
+                .options
+                .aggregate
+                .iter()
+                .map(|aggregate| aggregate.state);
             let types = types.chain(state).chain([def.returns.data_type]);
             types.map(DataType::scalar).collect()
         }

@@ -74,7 +74,9 @@ pub(super) fn positive(option: &str, number: f64) -> Result<f64> {
     if number > 0.0 && number.is_finite() {
         return Ok(number);
     }
-    Err(Error::invalid_parameter(format!("{option} must be positive")))
+    Err(Error::invalid_parameter(format!(
+        "{option} must be positive"
+    )))
 }
 
 /// A setting's value as a string literal.

@@ -27,6 +27,13 @@ pub const LOCKS: &str = "locks";
 /// One row per wait for a lock: the waiting pid and the blocking pid.
 pub const BLOCKERS: &str = "blockers";
 
+/// One row per event loop and database: the database's `Meta::oid`, its open connections, all its
+/// connections, its commits, its rollbacks and its deadlocks.
+pub const DATABASE_COUNTS: &str = "database counts";
+
+/// One row per file of this node's Raft log: its number, its bytes and the time of its last write.
+pub const LOG_FILES: &str = "log files";
+
 /// One row: the highest id of a present node, or of a former one that a reachable node has met.
 pub const LAST_NODE: &str = "last node";
 
@@ -126,7 +133,7 @@ pub struct SinglePartition;
 impl SystemTables for SinglePartition {
     fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>> {
         match table {
-            ACTIVITY | LOCKS | BLOCKERS => Ok(Vec::new()),
+            ACTIVITY | LOCKS | BLOCKERS | DATABASE_COUNTS | LOG_FILES => Ok(Vec::new()),
             _ => Err(Error::unsupported(format!("dbos.{table} without a node"))),
         }
     }

@@ -89,7 +89,11 @@ impl Class {
     /// True if values of the type are values of the input type without a conversion.
     pub fn accepts(self, data_type: DataType) -> bool {
         let pair = (base(data_type), self.input);
-        pair.0 == pair.1 || matches!(pair, (Text, Bpchar) | (Int4, Oid) | (Bit, Varbit) | (Varbit, Bit))
+        pair.0 == pair.1
+            || matches!(
+                pair,
+                (Text, Bpchar) | (Int4, Oid) | (Bit, Varbit) | (Varbit, Bit)
+            )
     }
 }
 

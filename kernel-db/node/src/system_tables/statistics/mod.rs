@@ -7,6 +7,7 @@ mod branches;
 mod checks;
 mod health;
 mod hot_keys;
+mod log_files;
 mod memory;
 mod problems;
 mod procedures;
@@ -20,7 +21,7 @@ use futures::future::LocalBoxFuture;
 use super::ClusterStatus;
 use crate::protocol::{DiskSpace, TableRows, encode_values};
 use kernel_sql::Value;
-use kernel_sql::cluster::LAST_NODE;
+use kernel_sql::cluster::{DATABASE_COUNTS, LAST_NODE, LOG_FILES};
 
 type Rows = Vec<Vec<Value>>;
 
@@ -66,6 +67,7 @@ impl ClusterStatus {
                 "node_health" => self.health_rows().await,
                 "zones" => self.zone_rows(),
                 LAST_NODE => vec![self.last_node_row().await],
+                LOG_FILES => self.log_file_rows().await,
                 other => gather(other).await,
             }
         })
@@ -130,6 +132,7 @@ impl ClusterStatus {
         let part = |name: &String| match name.as_str() {
             PROCEDURE_PARTS => Some(encoded(name, &self.procedure_parts())),
             STATEMENT_PARTS => Some(encoded(name, &statements::parts(&self.counter))),
+            DATABASE_COUNTS => Some(encoded(name, &self.database_count_rows())),
             HOT_KEY_PARTS => Some(encoded(name, &self.hot_key_parts())),
             MEMORY_USE_PARTS => Some(encoded(name, &self.memory_use_parts())),
             other => Some(encoded(

@@ -174,7 +174,10 @@ fn attributes(expr: &Expr) -> Option<Vec<Value>> {
 fn needs_no_catalog(data_type: DataType) -> bool {
     let scalar = data_type.element().unwrap_or(data_type);
     // A node that is not upgraded yet may lack the last two types.
-    let stays = matches!(scalar, DataType::Record | DataType::Cstring | DataType::PgLsn);
+    let stays = matches!(
+        scalar,
+        DataType::Record | DataType::Cstring | DataType::PgLsn
+    );
     let is_plain = !stays && !scalar.needs_catalog();
     is_plain && DataType::from_oid(data_type.oid()) == Some(data_type)
 }

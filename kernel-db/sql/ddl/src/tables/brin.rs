@@ -15,7 +15,10 @@ pub(super) fn check_class(name: Option<&str>, data_type: DataType) -> Result<boo
         (Some(class), _) if class.accepts(data_type) => return Ok(Some(class.oid) != default),
         (Some(class), _) => (
             sqlstate::DATATYPE_MISMATCH,
-            format!("operator class \"{}\" does not accept data type {data_type}", class.name()),
+            format!(
+                "operator class \"{}\" does not accept data type {data_type}",
+                class.name()
+            ),
         ),
         (None, Some(name)) => (
             sqlstate::UNDEFINED_OBJECT,
@@ -23,7 +26,9 @@ pub(super) fn check_class(name: Option<&str>, data_type: DataType) -> Result<boo
         ),
         (None, None) => (
             sqlstate::UNDEFINED_OBJECT,
-            format!("data type {data_type} has no default operator class for access method \"brin\""),
+            format!(
+                "data type {data_type} has no default operator class for access method \"brin\""
+            ),
         ),
     };
     Err(Error::new(code, message))
@@ -37,7 +42,9 @@ pub(super) fn check_class_options(method: IndexMethod, key: &IndexKey) -> Result
     for option in &key.class_options {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         let fault = match (class.map(|class| class.summary), name) {
-            (Some(Bloom), "n_distinct_per_range") => number_fault(name, value, -1.0..=i32::MAX.into()),
+            (Some(Bloom), "n_distinct_per_range") => {
+                number_fault(name, value, -1.0..=i32::MAX.into())
+            }
             (Some(Bloom), "false_positive_rate") => number_fault(name, value, 0.0001..=0.25),
             (Some(MinMaxMulti), "values_per_range") => number_fault(name, value, 8.0..=256.0),
             _ => Some(format!("unrecognized parameter \"{name}\"")),
@@ -54,7 +61,9 @@ pub(super) fn option_fault(name: &str, value: &str) -> Option<String> {
     match name {
         "pages_per_range" => number_fault(name, value, 1.0..=131_072.0),
         "autosummarize" if text::boolean(value, DataType::Bool).is_ok() => None,
-        "autosummarize" => Some(format!("invalid value for boolean option \"{name}\": {value}")),
+        "autosummarize" => Some(format!(
+            "invalid value for boolean option \"{name}\": {value}"
+        )),
         _ => Some(format!("unrecognized parameter \"{name}\"")),
     }
 }

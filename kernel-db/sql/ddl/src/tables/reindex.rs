@@ -12,7 +12,9 @@ use super::{
 use crate::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::bind_definition;
-use kernel_sql_engine::catalog::{Catalog, Dependencies, Index, IndexState, Key, Relation, Table, no_schema};
+use kernel_sql_engine::catalog::{
+    Catalog, Dependencies, Index, IndexState, Key, Relation, Table, no_schema,
+};
 use kernel_sql_engine::plan::Expr;
 use kernel_sql_syntax::ddl::reindex::{Reindex, Scope};
 use kernel_sql_syntax::ddl::tables::{Name, RelationKind};
@@ -106,8 +108,12 @@ pub(crate) fn rebuild_indexes_calling(change: &mut Change<'_>, function: u32) ->
                 continue;
             }
             if index.state != IndexState::Ready {
-                let message = format!("index \"{}\" calls the function and is being built", index.name);
-                return Err(Error::new(sqlstate::OBJECT_IN_USE, message).hint("wait until CREATE INDEX has ended"));
+                let message = format!(
+                    "index \"{}\" calls the function and is being built",
+                    index.name
+                );
+                return Err(Error::new(sqlstate::OBJECT_IN_USE, message)
+                    .hint("wait until CREATE INDEX has ended"));
             }
             rebuild(change, table, index)?;
         }

@@ -48,7 +48,10 @@ fn of_method(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn of_index(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let has = index(args, ctx).and_then(|index| match &*property(args) {
         "clusterable" => Some(index.method == IndexMethod::Btree),
-        "index_scan" | "backward_scan" => Some(matches!(index.method, IndexMethod::Btree | IndexMethod::Hash)),
+        "index_scan" | "backward_scan" => Some(matches!(
+            index.method,
+            IndexMethod::Btree | IndexMethod::Hash
+        )),
         "bitmap_scan" => Some(true),
         _ => None,
     });

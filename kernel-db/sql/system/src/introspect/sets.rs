@@ -1,16 +1,20 @@
 //! The set-returning functions that clients use in catalogue queries.
 
 use super::rows::Cell;
+use kernel_sql_engine::catalog::denied;
+use kernel_sql_engine::cluster::{LOG_FILES, cluster};
 use kernel_sql_engine::functions::set::{Resolver, Rows, SetFunction};
-use kernel_sql_types::DataType::{self, Bool, Char, Regclass, Text, Timestamptz};
+use kernel_sql_types::DataType::{self, Bool, Char, Int4, Int8, Oid, Regclass, Text, Timestamptz};
 use kernel_sql_types::{Value, array};
 
 pub(crate) const SETS: &[(&str, Resolver)] = &[
     ("aclexplode", super::acl_items::explode),
     ("dbos_roles_held", roles_held),
     ("pg_get_keywords", keywords),
+    ("pg_ls_waldir", log_files),
     ("pg_options_to_table", options_to_table),
     ("pg_partition_ancestors", partition_ancestors),
+    ("pg_stat_get_progress_info", progress),
 ];
 
 /// The roles whose privileges the caller has, each with the time since which it has had them.
@@ -61,6 +65,48 @@ fn partition_ancestors(args: &[DataType]) -> Option<SetFunction> {
         name: "pg_partition_ancestors",
         args: vec![Regclass],
         columns: vec![("relid".into(), Regclass)],
+        strict: true,
+        rows: |_, _, _| Ok(Box::new(std::iter::empty())),
+    })
+}
+
+/// The files of this node's Raft log. Monitoring tools count the names of 24 hexadecimal digits.
+fn log_files(args: &[DataType]) -> Option<SetFunction> {
+    args.is_empty().then(|| SetFunction {
+        name: "pg_ls_waldir",
+        args: Vec::new(),
+        columns: vec![
+            ("name".into(), Text),
+            ("size".into(), Int8),
+            ("modification".into(), Timestamptz),
+        ],
+        strict: true,
+        rows: |_, _, ctx| {
+            if !ctx.acting_catalog().may_monitor(ctx.role()) {
+                let error = denied("permission denied for function pg_ls_waldir");
+                return Err(error.hint("members of the role pg_monitor can call it"));
+            }
+            let files = cluster(ctx)?.rows(LOG_FILES)?.into_iter().map(|mut file| {
+                file[0] = format!("{:024X}", file[0].as_int().unwrap_or(0)).value();
+                Ok(file)
+            });
+            Ok(Box::new(files) as Rows)
+        },
+    })
+}
+
+/// No command reports its progress in PostgreSQL's counters.
+fn progress(args: &[DataType]) -> Option<SetFunction> {
+    let subject = [
+        ("pid".into(), Int4),
+        ("datid".into(), Oid),
+        ("relid".into(), Oid),
+    ];
+    let counters = (1..=20).map(|number| (format!("param{number}"), Int8));
+    (args.len() == 1).then(|| SetFunction {
+        name: "pg_stat_get_progress_info",
+        args: vec![Text],
+        columns: subject.into_iter().chain(counters).collect(),
         strict: true,
         rows: |_, _, _| Ok(Box::new(std::iter::empty())),
     })

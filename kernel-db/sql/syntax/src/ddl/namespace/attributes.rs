@@ -37,7 +37,10 @@ fn attribute(p: &mut Parser<'_>) -> Parsed<Option<Attribute>> {
         ("leakproof", Leakproof(true)),
         ("not leakproof", Leakproof(false)),
         ("parallel safe", Parallel(FunctionParallel::Safe)),
-        ("parallel restricted", Parallel(FunctionParallel::Restricted)),
+        (
+            "parallel restricted",
+            Parallel(FunctionParallel::Restricted),
+        ),
         ("parallel unsafe", Parallel(FunctionParallel::Unsafe)),
     ];
     if let Some((_, found)) = fixed.into_iter().find(|(words, _)| eat(p, words)) {

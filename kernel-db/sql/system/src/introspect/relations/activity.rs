@@ -132,6 +132,8 @@ pub(super) fn settings(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) {
             name = setting.name,
             setting = setting.value(context),
             unit = setting.unit,
+            // Monitoring tools fail on NULL.
+            short_desc = "",
             context = if setting.is_fixed() { "internal" } else { "user" },
             vartype = setting.kind,
             source = own.map_or("default", |_| "session"),

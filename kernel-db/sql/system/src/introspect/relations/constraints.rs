@@ -26,7 +26,8 @@ pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
         let numbers = positions.map(|position| position.map_or(0, |at| table.number_of(at)));
         let classes = keys().map(|(key, column)| match index.method {
             IndexMethod::Gin => super::super::gin_classes::oid_of_key(key, column.data_type),
-            IndexMethod::Brin => brin::Class::of(key.operator_class.as_deref(), column.data_type).map_or(0, |class| class.oid),
+            IndexMethod::Brin => brin::Class::of(key.operator_class.as_deref(), column.data_type)
+                .map_or(0, |class| class.oid),
             _ => operator_class(key, column.data_type),
         });
         let options =

@@ -2,7 +2,9 @@
 
 use super::super::rows::{Rows, row};
 use super::Source;
-use kernel_sql_engine::catalog::{Catalog, FunctionArg, IndexColumn, IndexMethod, IndexState, Table};
+use kernel_sql_engine::catalog::{
+    Catalog, FunctionArg, IndexColumn, IndexMethod, IndexState, Table,
+};
 
 pub(super) fn source(name: &str) -> Option<Source> {
     Some(match name {

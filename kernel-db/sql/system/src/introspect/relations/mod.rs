@@ -4,6 +4,7 @@ mod activity;
 pub mod cache;
 mod classes;
 mod constraints;
+mod database_counts;
 mod databases;
 mod dependencies;
 pub(super) mod extensions;
@@ -71,6 +72,9 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::Shared
         "pg_sequences" => activity::sequences(&mut rows, ctx)?,
         "pg_settings" => activity::settings(&mut rows, ctx),
         "pg_stat_activity" => activity::connections(&mut rows, ctx)?,
+        "pg_stat_archiver" | "pg_stat_bgwriter" => rows.start(),
+        "pg_stat_database" => database_counts::counts(&mut rows, ctx)?,
+        "pg_stat_database_conflicts" => database_counts::conflicts(&mut rows, &catalog),
         "pg_stat_statements" => activity::statements(&mut rows, ctx)?,
         name if name.starts_with("pg_stat") => statistics::fill(&mut rows, ctx, table)?,
         "pg_timezone_names" => activity::time_zones(&mut rows, ctx.env.wall_us),
