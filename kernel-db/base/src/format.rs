@@ -32,6 +32,8 @@ pub enum Format {
     BrinIndexes,
     /// The type `pg_lsn` in the catalogue and in rows.
     LogPositions,
+    /// `Meta::column_acls` in the catalogue, and the starts of those privileges.
+    ColumnPrivileges,
 }
 
 impl Format {
@@ -46,6 +48,7 @@ impl Format {
             Self::Notes => 16,
             Self::BrinIndexes => 16,
             Self::LogPositions => 16,
+            Self::ColumnPrivileges => 16,
         }
     }
 

@@ -122,6 +122,33 @@ fn copy_is_one_statement_for_triggers() {
 }
 
 #[test]
+fn copy_needs_the_privileges_on_its_columns() {
+    let mut both = Servers::start();
+    both.results(
+        "CREATE TABLE c (k int PRIMARY KEY, v varchar(3), s text, g int GENERATED ALWAYS AS (k + 1) STORED)
+         CREATE ROLE ann; CREATE ROLE bob; GRANT INSERT (k, v), SELECT (k) ON c TO ann; GRANT INSERT ON c TO bob
+         SET ROLE ann",
+    );
+    both.load("COPY c (k, v) FROM STDIN", b"1\ta\n2\tb\n");
+    both.load("COPY c (k, v) FROM STDIN", b"3\tlong\n");
+    both.results(
+        "COPY c (k, s) FROM STDIN
+         COPY c FROM STDIN
+         COPY c (v) TO STDOUT
+         COPY c TO STDOUT
+         COPY (SELECT k FROM c ORDER BY k) TO STDOUT
+         DELETE FROM c
+         SET ROLE bob",
+    );
+    both.load("COPY c FROM STDIN", b"4\td\tx\n");
+    both.results(
+        "RESET ROLE; DELETE FROM c WHERE k < 3; TABLE c
+         SET ROLE ann
+         COPY c (k) TO STDOUT",
+    );
+}
+
+#[test]
 fn copy_loads_a_view_through_its_trigger() {
     let mut both = Servers::start();
     both.results(

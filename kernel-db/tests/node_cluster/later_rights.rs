@@ -43,6 +43,11 @@ const WIDER_HELPER: &str =
 
 const ROUTES: &[Route] = &[
     route("", GRANT),
+    route("", "GRANT SELECT (k, v) ON s#.t TO r#"),
+    route(
+        "GRANT SELECT (k) ON s#.t TO r#",
+        "GRANT SELECT (v) ON s#.t TO r#",
+    ),
     route("", "GRANT SELECT ON s#.t TO PUBLIC"),
     route("", "GRANT SELECT ON ALL TABLES IN SCHEMA s# TO r#"),
     route(
@@ -397,6 +402,90 @@ async fn a_right_opens_the_time_after_its_start() {
     let cy = connect_as(&cluster, 1, "cy").await;
     assert_eq!(query(&cy, &is_new).await, "t");
     assert_eq!(query(&cy, &read(&after)).await, "b");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn privileges_on_columns_hold_in_the_past_in_branches_and_after_a_rollback() {
+    let (cluster, admin) = started().await;
+    let table = "CREATE USER bob; \
+        CREATE TABLE t (k int PRIMARY KEY, v text, s text CHECK (s <> v)) \
+        WITH (dbos.provenance = 'write_data'); \
+        CREATE VIEW w AS TABLE t; GRANT SELECT (k, v), UPDATE (v) ON t, w TO bob";
+    query(&admin, table).await;
+    query(&admin, "INSERT INTO t VALUES (1, 'a', 'secret')").await;
+    let then = stamp(&admin).await;
+    query(
+        &admin,
+        r#"SELECT dbos_create_branch('b', '{"owner": "bob"}')"#,
+    )
+    .await;
+    let bob = connect(&cluster, "bob", "dbos").await;
+    let in_branch = connect(&cluster, "bob", "dbos@b").await;
+    let tried = async |client: &Client, sql: &str| {
+        outcome(
+            client,
+            &[sql.replace("@then", &format!("AS OF SYSTEM TIME {then}"))],
+        )
+        .await
+    };
+    for (client, sql, expected) in [
+        (&bob, "SELECT v FROM t @then WHERE k = 1", "a"),
+        (&bob, "SELECT max(v) FROM w @then", "a"),
+        (&bob, "SELECT s FROM t @then WHERE k = 1", "42501"),
+        (&bob, "SELECT s FROM w @then", "42501"),
+        (&bob, "SELECT count(*) FROM dbos.provenance_events", "0"),
+        (&bob, r#"SELECT s FROM t AS "*copy target*""#, "42501"),
+        (&in_branch, "SELECT s FROM t", "42501"),
+        (&in_branch, "SELECT s FROM w", "42501"),
+        (&in_branch, "UPDATE t SET s = 'x'", "42501"),
+        (&in_branch, "UPDATE t SET v = 'b' RETURNING v", "b"),
+        (
+            &bob,
+            "SELECT count(*) FROM dbos_branch_diff('b', 't'::regclass::oid)",
+            "42501",
+        ),
+        (&bob, "SELECT dbos_merge_branch('b')", "42501"),
+    ] {
+        assert_eq!(tried(client, sql).await, expected, "{sql}");
+    }
+    let violated = bob.simple_query("UPDATE t SET v = 'secret'").await;
+    let violated = violated.unwrap_err();
+    let violated = violated.as_db_error().unwrap();
+    assert_eq!(violated.code().code(), "23514");
+    assert_eq!(violated.detail(), None);
+
+    // A REVOKE reaches the past, the branch and a cached plan. A GRANT in a branch waits for its merge.
+    let prepared = bob.prepare("SELECT k FROM t").await.unwrap();
+    assert_eq!(bob.query(&prepared, &[]).await.unwrap().len(), 1);
+    query(&admin, "SELECT dbos_merge_branch('b')").await;
+    assert_eq!(query(&bob, "SELECT v FROM t").await, "b");
+    query(
+        &admin,
+        r#"SELECT dbos_create_branch('c', '{"owner": "bob"}')"#,
+    )
+    .await;
+    query(&admin, "REVOKE SELECT (k) ON t, w FROM bob").await;
+    let refused = bob.query(&prepared, &[]).await.unwrap_err();
+    assert_eq!(refused.code().unwrap().code(), "42501");
+    let in_branch = connect(&cluster, "bob", "dbos@c").await;
+    assert_eq!(tried(&in_branch, "SELECT k FROM t").await, "42501");
+    assert_eq!(tried(&in_branch, "SELECT k FROM w").await, "42501");
+    assert_eq!(tried(&in_branch, "SELECT v FROM t").await, "b");
+    assert_eq!(tried(&bob, "SELECT k FROM t @then").await, "42501");
+    query(&admin, "SELECT dbos_create_branch('d', '{}')").await;
+    let granting = connect(&cluster, "dbos", "dbos@d").await;
+    query(&granting, "GRANT SELECT (s) ON t TO bob").await;
+    assert_eq!(tried(&bob, "SELECT s FROM t").await, "42501");
+    query(&admin, "SELECT dbos_merge_branch('d')").await;
+    assert_eq!(tried(&bob, "SELECT s FROM t").await, "secret");
+    assert_eq!(tried(&bob, "SELECT s FROM t @then").await, "42501");
+
+    // A rollback undoes the later GRANT, and keeps the later REVOKE.
+    query(&admin, "SELECT dbos_drop_branch('c')").await;
+    roll_back_tables(&cluster, 1, &then, &["t"]).await;
+    let lists = "SELECT string_agg(attname || attacl::text, ' ') FROM pg_attribute \
+        WHERE attrelid = 't'::regclass";
+    assert_eq!(query(&admin, lists).await, "v{bob=rw/dbos}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

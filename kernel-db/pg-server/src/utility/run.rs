@@ -54,7 +54,7 @@ impl Reader {
     }
 
     async fn plan_copy(&mut self, copy: &Copy) -> Result<Statement> {
-        let mut query = self.plan_generated(&copy.query).await?;
+        let mut query = self.plan_copied(copy, &copy.query).await?;
         let is_generated = |column: &&Column| column.origin.is_some_and(|o| o.is_generated);
         let (generated, stored): (Vec<_>, Vec<_>) =
             query.columns.iter().flatten().partition(is_generated);
@@ -64,7 +64,9 @@ impl Reader {
                 return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
             }
             let names: Vec<String> = stored.iter().map(|column| column.name.clone()).collect();
-            query = self.plan_generated(&copy::select(table, &names)?).await?;
+            query = self
+                .plan_copied(copy, &copy::select(table, &names)?)
+                .await?;
         }
         let Some(columns) = &query.columns else {
             return Err(Error::new(
@@ -78,6 +80,15 @@ impl Reader {
         let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
         copy.options.check_columns(&names)?;
         Ok(query)
+    }
+
+    /// COPY FROM needs only the query's columns, and no privilege to read them.
+    async fn plan_copied(&mut self, copy: &Copy, query: &str) -> Result<Statement> {
+        if !copy.is_load {
+            return self.plan_generated(query).await;
+        }
+        let described = format!("{query} AS \"{}\"", copy::TARGET_ALIAS);
+        self.plan_generated(&described).await
     }
 
     /// Plans a statement that the client did not write, so an error has no position.

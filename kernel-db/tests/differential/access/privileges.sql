@@ -23,7 +23,6 @@ GRANT SELECT ON nowhere TO p_ann;
 GRANT SELECT ON t TO PUBLIC WITH GRANT OPTION;
 GRANT SELECT ON ALL TABLES IN SCHEMA nowhere TO p_ann;
 GRANT SELECT ON t TO p_ann GRANTED BY p_bob;
--- differs: column privileges are not supported
 GRANT UPDATE (v) ON ident TO p_own;
 
 -- Grant options.

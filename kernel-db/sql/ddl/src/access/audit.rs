@@ -27,7 +27,7 @@ fn changes_access(old: Option<&Object>, new: Option<&Object>) -> bool {
         }
         (Some(old), Some(new)) => {
             let (old, new) = (old.meta(), new.meta());
-            old.owner != new.owner || old.acl != new.acl
+            old.owner != new.owner || old.acl != new.acl || old.column_acls != new.column_acls
         }
         _ => false,
     }

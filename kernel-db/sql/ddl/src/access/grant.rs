@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::{grantees, role_oid};
+use super::{column_grants, grantees, role_oid};
 use crate::namespace::{find_target, stored};
 use crate::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
@@ -35,8 +35,13 @@ pub(super) fn named_privileges(terms: &Terms, valid: Privileges) -> Result<Privi
     let Some(words) = &terms.words else {
         return Ok(valid);
     };
-    let add = |all: Privileges, word: &String| match Privileges::named(word) {
-        Some(one) if valid.contains(one) => Ok(all | one),
+    let add = |all: Privileges, word: &String| Ok(all | named_privilege(word, valid)?);
+    words.iter().try_fold(Privileges::NONE, add)
+}
+
+pub(super) fn named_privilege(word: &str, valid: Privileges) -> Result<Privileges> {
+    match Privileges::named(word) {
+        Some(one) if valid.contains(one) => Ok(one),
         Some(_) => {
             let word = word.to_uppercase();
             let message = format!("invalid privilege type {word} for this kind of object");
@@ -46,8 +51,7 @@ pub(super) fn named_privileges(terms: &Terms, valid: Privileges) -> Result<Privi
             let message = format!("unrecognized privilege type \"{word}\"");
             Err(Error::syntax(message))
         }
-    };
-    words.iter().try_fold(Privileges::NONE, add)
+    }
 }
 
 /// Grants or revokes `privileges` in `acl`.
@@ -146,41 +150,89 @@ fn grant_on(
     if terms.words.is_some() && secured.kind != AclKind::Sequence {
         named_privileges(terms, secured.kind.all())?;
     }
+    let on_columns = column_grants::named(&object, terms)?;
+    let mut changed = None;
+    if terms.words.as_ref().is_none_or(|words| !words.is_empty()) {
+        let wanted = wanted & secured.kind.all();
+        let what = format!("\"{}\"", secured.name);
+        check_grantable(change, secured, terms, wanted, terms.words.is_none(), &what)?;
+        if let Some(acl) = edited(&change.catalog, secured, terms, grantees, wanted)? {
+            changed = Some(with_acl(&object, acl));
+        }
+    }
+    let mut on_columns = column_grants::checked(change, secured, terms, on_columns)?;
+    if !terms.is_grant {
+        // A REVOKE on a relation also takes the privilege from each of its columns.
+        for number in secured.meta.column_acls.keys() {
+            let privileges = on_columns.entry(*number).or_default();
+            *privileges = *privileges | (wanted & Privileges::OF_COLUMNS);
+        }
+    }
+    for (number, wanted) in on_columns {
+        let column = secured.column(number);
+        if let Some(acl) = edited(&change.catalog, column, terms, grantees, wanted)? {
+            let changed = changed.get_or_insert_with(|| object.clone());
+            changed.meta_mut().set_column_acl(number, acl);
+        }
+    }
+    if let Some(changed) = changed {
+        change.catalog.put(changed);
+    }
+    Ok(())
+}
+
+/// 42501 if the current role has no privilege on the object. Warns if it may not grant what is
+/// `wanted`; if the statement says ALL, only if it may grant nothing. `what` names the object.
+pub(super) fn check_grantable(
+    change: &mut Change<'_>,
+    secured: Secured<'_>,
+    terms: &Terms,
+    wanted: Privileges,
+    is_all: bool,
+    what: &str,
+) -> Result<()> {
     change
         .catalog
-        .require(secured, secured.kind.all())
+        .require(secured, secured.all())
         .or_else(|error| {
             // The owner may have revoked all of its own privileges.
             change.catalog.require_owner(secured).map_err(|_| error)
         })?;
-    let wanted = wanted & secured.kind.all();
-    let (grantor, allowed) = grantor(&change.catalog, secured, wanted);
-    if allowed.is_empty() || allowed != wanted && terms.words.is_some() {
+    let (_, allowed) = grantor(&change.catalog, secured, wanted);
+    if allowed.is_empty() || allowed != wanted && !is_all {
         let amount = if allowed.is_empty() { "no" } else { "not all" };
         let (sqlstate, verb) = match terms.is_grant {
             true => (sqlstate::PRIVILEGE_NOT_GRANTED, "were granted"),
             false => (sqlstate::PRIVILEGE_NOT_REVOKED, "could be revoked"),
         };
-        let message = format!("{amount} privileges {verb} for \"{}\"", secured.name);
-        change.warn(sqlstate, message);
-    }
-    let mut acl = secured.acl().into_owned();
-    edit_acl(terms, &mut acl, grantor, grantees, allowed)?;
-    if !terms.is_grant {
-        revoke_dependent(&change.catalog, secured, &mut acl, terms.cascade)?;
-    }
-    if !allowed.is_empty() && !grantees.is_empty() {
-        put_acl(change, &object, acl);
+        change.warn(sqlstate, format!("{amount} privileges {verb} for {what}"));
     }
     Ok(())
 }
 
-pub(super) fn put_acl(change: &mut Change<'_>, object: &Object, acl: Acl) {
+/// The object's list after the statement. None if the current role can change nothing in it.
+fn edited(
+    catalog: &Catalog,
+    secured: Secured<'_>,
+    terms: &Terms,
+    grantees: &[u32],
+    wanted: Privileges,
+) -> Result<Option<Acl>> {
+    let (grantor, allowed) = grantor(catalog, secured, wanted);
+    let mut acl = secured.acl().into_owned();
+    edit_acl(terms, &mut acl, grantor, grantees, allowed)?;
+    if !terms.is_grant {
+        revoke_dependent(catalog, secured, &mut acl, terms.cascade)?;
+    }
+    Ok((!allowed.is_empty() && !grantees.is_empty()).then_some(acl))
+}
+
+pub(super) fn with_acl(object: &Object, acl: Acl) -> Object {
     let mut changed = object.clone();
     let meta = changed.meta_mut();
     meta.owner = object.secured().map_or(meta.owner, Secured::owner);
     meta.acl = Some(acl);
-    change.catalog.put(changed);
+    changed
 }
 
 /// Removes the grants whose grantors have lost their grant options; 2BP01 without `cascade`.

@@ -5,6 +5,7 @@
 //! skips that role with a warning. A dump from another server therefore loads.
 
 mod audit;
+mod column_grants;
 mod defaults;
 mod grant;
 mod membership;

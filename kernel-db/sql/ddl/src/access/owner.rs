@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::grant::{put_acl, revoke_dependent};
+use super::grant::{revoke_dependent, with_acl};
 use super::role::has_attribute;
 use super::{known_role, require_member, role_name, role_oid};
 use crate::dependents::still_needed;
@@ -11,7 +11,7 @@ use crate::tables::{Target, complete, owned_sequences};
 use crate::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
-    BOOTSTRAP_ROLE, Catalog, Grant, Object, Privileges, Role, denied,
+    Acl, BOOTSTRAP_ROLE, Catalog, Grant, Object, Privileges, Role, Secured, denied,
 };
 use kernel_sql_syntax::ddl::access::{OwnedObjects, RoleSpec};
 
@@ -84,6 +84,9 @@ fn put_owner(change: &mut Change<'_>, object: &Object, new: u32) {
     }
     let (meta, acl) = (changed.meta_mut(), secured.explicit_acl());
     meta.acl = acl.map(|acl| acl.with_owner(secured.owner(), new));
+    for acl in meta.column_acls.values_mut() {
+        *acl = acl.with_owner(secured.owner(), new);
+    }
     meta.owner = new;
     change.catalog.put(changed);
 }
@@ -139,10 +142,31 @@ fn drop_owned(change: &mut Change<'_>, roles: &[u32], cascade: bool) -> Result<(
 }
 
 fn revoke_all_on(change: &mut Change<'_>, object: &Object, roles: &[u32]) -> Result<()> {
-    let (Some(secured), Some(old)) = (object.secured(), &object.meta().acl) else {
+    let Some(secured) = object.secured() else {
         return Ok(());
     };
-    let mut acl = old.clone();
+    let mut changed = None;
+    if secured.meta.acl.is_some()
+        && let Some(acl) = without_roles(&change.catalog, secured, roles)?
+    {
+        changed = Some(with_acl(object, acl));
+    }
+    for &number in secured.meta.column_acls.keys() {
+        if let Some(acl) = without_roles(&change.catalog, secured.column(number), roles)? {
+            let changed = changed.get_or_insert_with(|| object.clone());
+            changed.meta_mut().set_column_acl(number, acl);
+        }
+    }
+    if let Some(changed) = changed {
+        change.catalog.put(changed);
+    }
+    Ok(())
+}
+
+/// The object's list without the grants to and by the roles. None if it has no such grant.
+fn without_roles(catalog: &Catalog, secured: Secured<'_>, roles: &[u32]) -> Result<Option<Acl>> {
+    let old = secured.acl();
+    let mut acl = Acl::clone(&old);
     let is_lost = |grant: &&Grant| {
         let is_owners = |role| role == secured.owner();
         let mut parties = [grant.grantee, grant.grantor].into_iter();
@@ -151,11 +175,11 @@ fn revoke_all_on(change: &mut Change<'_>, object: &Object, roles: &[u32]) -> Res
     for grant in old.entries().iter().filter(is_lost) {
         acl.revoke(*grant);
     }
-    if acl != *old {
-        revoke_dependent(&change.catalog, secured, &mut acl, true)?;
-        put_acl(change, object, acl);
+    if acl == *old {
+        return Ok(None);
     }
-    Ok(())
+    revoke_dependent(catalog, secured, &mut acl, true)?;
+    Ok(Some(acl))
 }
 
 /// A policy without roles is dropped.

@@ -310,7 +310,12 @@ pub fn role_uses(catalog: &Catalog, oid: u32) -> impl Iterator<Item = String> {
         let mut policies = table.iter().flat_map(|t| &t.row_security.policies);
         let relation = if meta.owner == oid {
             "owner of"
-        } else if meta.acl.as_ref().is_some_and(|acl| acl.mentions(oid)) {
+        } else if meta
+            .acl
+            .iter()
+            .chain(meta.column_acls.values())
+            .any(|acl| acl.mentions(oid))
+        {
             "privileges for"
         } else {
             policies.find(|policy| policy.roles.contains(&oid))?;

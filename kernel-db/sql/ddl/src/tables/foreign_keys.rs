@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::index::check_key_count;
 use super::naming::{Constraint, constraint_name};
 use super::storage::{build_index, take_index_id};
-use super::{Target, is_temporary, permitted_table};
+use super::{Target, is_temporary, named_table};
 use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
@@ -136,6 +136,15 @@ fn check_actions(child: &Table, columns: &[usize], spec: &ForeignKeySpec) -> Res
     Ok(())
 }
 
+/// 42501 unless the current role may refer to the columns at these positions, or to any if there
+/// are none.
+fn require_references(catalog: &Catalog, parent: &Table, positions: &[usize]) -> Result<()> {
+    catalog.require_visible(&parent.meta)?;
+    let numbers = positions.iter().map(|at| parent.number_of(*at));
+    let role = catalog.current_role();
+    catalog.require_on_columns(role, parent.secured(), Privileges::REFERENCES, numbers)
+}
+
 pub(super) fn add_foreign_key(
     change: &mut Change<'_>,
     target: Target,
@@ -145,7 +154,9 @@ pub(super) fn add_foreign_key(
 ) -> Result<()> {
     let mut child = Table::clone(&*change.definition(target.oid)?);
     let name = constraint_name(&child, constraint.name.as_deref(), &spec.columns, "fkey")?;
-    let parent = permitted_table(&change.catalog, &spec.parent, Privileges::REFERENCES)?;
+    let parent = named_table(&change.catalog, &spec.parent)?;
+    require_references(&change.catalog, &parent, &[])?;
+    parent.require_changeable()?;
     if is_temporary(&child.schema) != is_temporary(&parent.schema) {
         let message = "constraints may not link a temporary table and a permanent table";
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
@@ -157,6 +168,7 @@ pub(super) fn add_foreign_key(
     let cleared = named_columns(&child, &spec.delete_sets)?;
     check_actions(&child, &columns, spec)?;
     let (parent_columns, parent_index) = referenced_key(&parent, &spec.parent_columns)?;
+    require_references(&change.catalog, &parent, &parent_columns)?;
     if columns.len() != parent_columns.len() {
         return invalid("number of referencing and referenced columns for foreign key disagree");
     }

@@ -25,6 +25,15 @@ pub(super) struct Authority {
     pub policies: Vec<(u32, String)>,
 }
 
+/// A table, or the view that it stands for.
+pub(super) fn secured_target(table: &Table) -> Secured<'_> {
+    let mut secured = table.secured();
+    if table.is_view {
+        secured.noun = "view";
+    }
+    secured
+}
+
 impl Binder<'_> {
     pub(super) fn with_authority<T>(
         &mut self,
@@ -54,8 +63,14 @@ impl Binder<'_> {
             .unwrap_or_else(|| self.catalog.current_role())
     }
 
-    /// 42501 unless `role` holds one of the privileges on an object that the text names.
-    fn require_named(&self, role: u32, object: Secured<'_>, any: Privileges) -> Result<()> {
+    /// 42501 unless `role` holds one of the privileges on an object that the text names, or on
+    /// one of its columns.
+    pub(super) fn require_named(
+        &self,
+        role: u32,
+        object: Secured<'_>,
+        any: Privileges,
+    ) -> Result<()> {
         if self.authority.is_unchecked {
             return Ok(());
         }
@@ -68,7 +83,7 @@ impl Binder<'_> {
                 ));
             }
         }
-        self.catalog.require_of(role, object, any)
+        self.catalog.require_on_any_column(role, object, any)
     }
 
     fn require_schema(&self, object: Secured<'_>) -> Result<()> {
@@ -105,7 +120,7 @@ impl Binder<'_> {
         }
     }
 
-    /// 42501 unless `writer` holds all of the privileges.
+    /// 42501 unless `writer` holds all of the privileges, each on the table or on any column.
     pub(super) fn require_write(
         &mut self,
         writer: u32,
@@ -119,15 +134,29 @@ impl Binder<'_> {
             let error = denied("permission denied: only the nodes write the audit table");
             return Err(error.hint("audit_retention_days in a node's configuration bounds its age"));
         }
-        let mut secured = table.secured();
-        if table.is_view {
-            secured.noun = "view";
-        }
         for (one, ..) in all.each() {
-            self.catalog.require_of(writer, secured, one)?;
+            self.catalog
+                .require_on_any_column(writer, secured_target(table), one)?;
         }
         self.hides_rows |= !self.may_read_affected(table);
         Ok(())
+    }
+
+    /// 42501 unless `writer` holds the privilege on the columns at these positions. The statement
+    /// must also pass [`Binder::require_write`].
+    pub(super) fn require_written(
+        &self,
+        writer: u32,
+        table: &Table,
+        privilege: Privileges,
+        positions: impl IntoIterator<Item = usize>,
+    ) -> Result<()> {
+        if self.authority.is_unchecked || table.meta.column_acls.is_empty() {
+            return Ok(());
+        }
+        let numbers = positions.into_iter().map(|at| table.number_of(at));
+        self.catalog
+            .require_on_columns(writer, secured_target(table), privilege, numbers)
     }
 
     /// True if the current role may read every row that a write to `table` can reach through
@@ -153,11 +182,22 @@ impl Binder<'_> {
         true
     }
 
-    /// Checks a write to a view, and makes the view's owner the writer of its relation.
-    pub(super) fn enter_written_view(&mut self, view: &View, all: Privileges) -> Result<()> {
+    /// Checks a write to a view, and makes the view's owner the writer of its relation. `written`
+    /// and `read` are the numbers of the view's columns that the statement uses.
+    pub(super) fn enter_written_view(
+        &mut self,
+        view: &View,
+        privilege: Privileges,
+        written: Vec<u16>,
+        read: Vec<u16>,
+    ) -> Result<()> {
         let writer = self.writer(view.secured())?;
-        for (one, ..) in all.each().filter(|_| !self.authority.is_unchecked) {
-            self.catalog.require_of(writer, view.secured(), one)?;
+        if !self.authority.is_unchecked {
+            let catalog = self.catalog;
+            catalog.require_on_columns(writer, view.secured(), privilege, written)?;
+            if !read.is_empty() {
+                catalog.require_on_columns(writer, view.secured(), Privileges::SELECT, read)?;
+            }
         }
         self.authority.writer = Some(view.meta.owner);
         Ok(())
@@ -202,7 +242,8 @@ impl Binder<'_> {
                         Some((self.catalog.object(oid)?.secured()?, reader))
                     });
                     if let Some((view, reader)) = view {
-                        self.catalog.require_of(reader, view, Privileges::UPDATE)?;
+                        self.catalog
+                            .require_on_any_column(reader, view, Privileges::UPDATE)?;
                     }
                     self.authorize_locks(inner, of)?;
                 }

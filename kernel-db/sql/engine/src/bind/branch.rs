@@ -15,11 +15,15 @@ use kernel_base::error::Result;
 /// updated, or the DELETE of one that it has inserted again. `are_rights_old`: the writer's privileges
 /// and policies are those under which the branch has checked each statement. Then only a policy that
 /// reads tables can have another result.
+///
+/// A branch does not record which columns a statement wrote. If the writer has its privilege only
+/// on columns, the role `merger` therefore needs it on the whole table.
 pub fn merged_rules(
     catalog: &Arc<Catalog>,
     table: &Arc<Table>,
     (writer, earlier): (Writer, Option<Command>),
     are_rights_old: bool,
+    merger: u32,
 ) -> Result<RowRules> {
     let mut rules = table_rules(catalog, table)?;
     rules.writer = writer;
@@ -48,12 +52,11 @@ pub fn merged_rules(
     if !writer.is_lent {
         catalog.require_visible(&table.meta)?;
     }
-    catalog.require_of(writer.role, table.secured(), privilege)?;
+    let require = |privilege| require_merged(catalog, table, writer.role, merger, privilege);
+    require(privilege)?;
     let earlier = earlier.filter(|_| !are_rights_old);
     match earlier {
-        Some(Command::Insert) => {
-            catalog.require_of(writer.role, table.secured(), Privileges::INSERT)?
-        }
+        Some(Command::Insert) => require(Privileges::INSERT)?,
         Some(_) if !catalog.allows(writer.role, table.secured(), Privileges::TRUNCATE) => {
             catalog.require_of(writer.role, table.secured(), Privileges::DELETE)?;
         }
@@ -88,6 +91,24 @@ pub fn merged_rules(
         })?));
     }
     Ok(rules)
+}
+
+fn require_merged(
+    catalog: &Catalog,
+    table: &Table,
+    writer: u32,
+    merger: u32,
+    privilege: Privileges,
+) -> Result<()> {
+    catalog.require_on_any_column(writer, table.secured(), privilege)?;
+    if catalog.allows(writer, table.secured(), privilege) {
+        return Ok(());
+    }
+    let hint = "the branch has rows that were written with privileges on columns: \
+        merge it as a role that has the privilege on the whole table";
+    catalog
+        .require_of(merger, table.secured(), privilege)
+        .map_err(|error| error.hint(hint))
 }
 
 /// The condition on the rows that the current role may read. None if it may read all.

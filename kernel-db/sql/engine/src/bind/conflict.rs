@@ -3,6 +3,7 @@
 use sqlparser::ast;
 
 use super::Binder;
+use super::closed::Closed;
 use super::scope::Scope;
 use crate::catalog::Table;
 use crate::plan::implication::implies;
@@ -18,12 +19,23 @@ impl Binder<'_> {
         table: &Table,
         alias: &str,
         on: &ast::OnConflict,
+        closed: &Closed,
     ) -> Result<Conflict> {
         let targets = match &on.conflict_target {
             None => Vec::new(),
-            Some(ast::ConflictTarget::Columns(names)) => self.infer(table, alias, names)?,
+            Some(ast::ConflictTarget::Columns(names)) => self.infer(table, alias, names, closed)?,
             Some(ast::ConflictTarget::OnConstraint(name)) => {
-                vec![constraint(table, &object_name(name)?.1)?]
+                let target = constraint(table, &object_name(name)?.1)?;
+                match target {
+                    ConflictTarget::PrimaryKey => {
+                        closed.require_open(table.primary_key.iter().copied())?;
+                    }
+                    ConflictTarget::Index(at) => {
+                        let keys = table.indexes[at].columns.iter();
+                        closed.require_open(keys.filter_map(|key| key.position()))?;
+                    }
+                }
+                vec![target]
             }
         };
         check_arbiters(table, &targets)?;
@@ -44,6 +56,9 @@ impl Binder<'_> {
                 // An unqualified column means the existing row's.
                 let mut scope = Scope::of(Self::target_scope(table, alias.to_string(), 0));
                 let excluded = Self::target_scope(table, "excluded".to_string(), scope.width());
+                for offset in [0, excluded.offset] {
+                    scope.closed.append(closed.clone(), offset);
+                }
                 scope.tables.push(excluded);
                 self.scopes.push(scope);
                 let made = self.do_update(table, update);
@@ -75,6 +90,7 @@ impl Binder<'_> {
         table: &Table,
         alias: &str,
         names: &[ast::Ident],
+        closed: &Closed,
     ) -> Result<Vec<ConflictTarget>> {
         let (written, predicate) = conflict_target(names)?;
         let mut keys = Vec::with_capacity(written.len());
@@ -93,6 +109,7 @@ impl Binder<'_> {
             let bound = self.over_table(table, alias, predicate)?;
             known = self.condition(bound, "WHERE")?.conjuncts();
         }
+        closed.require_readable(keys.iter().chain(&known))?;
         let within = |some: &[Expr], all: &[Expr]| some.iter().all(|a| all.contains(a));
         let matches = |own: Vec<Expr>| within(&own, &keys) && within(&keys, &own);
         let mut targets = Vec::new();

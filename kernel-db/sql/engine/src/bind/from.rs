@@ -5,13 +5,15 @@ use std::sync::Arc;
 use sqlparser::ast::{self, TableFactor};
 
 use super::Binder;
+use super::closed::Closed;
 use super::nested_join::keeps_right;
 use super::recursive::CteOf;
 use super::scope::ScopeTable;
 use crate::DataType;
-use crate::catalog::{BOOTSTRAP_ROLE, PolicyCommand, Relation, Table};
+use crate::catalog::{BOOTSTRAP_ROLE, PolicyCommand, Privileges, Relation, Table};
 use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
 use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::utility::copy::TARGET_ALIAS;
 use kernel_sql_syntax::{ident, name_span, object_name};
 use kernel_sql_types::errors::no_relation;
 
@@ -35,6 +37,8 @@ pub(super) struct Factor {
     pub(super) is_scalar: bool,
     /// The field names of its whole row, if column aliases hide them.
     row_names: Option<Vec<String>>,
+    /// By their positions, the columns that the role may not read.
+    pub(super) closed: Closed,
 }
 
 impl Factor {
@@ -53,6 +57,7 @@ impl Factor {
             columns,
             is_scalar: false,
             row_names: None,
+            closed: Closed::default(),
         }
     }
 
@@ -131,7 +136,7 @@ impl Binder<'_> {
         self.add(factor, kind, from)
     }
 
-    fn names_with_query(&self, relation: &TableFactor) -> bool {
+    pub(super) fn names_with_query(&self, relation: &TableFactor) -> bool {
         let TableFactor::Table { name, .. } = relation else {
             return false;
         };
@@ -154,6 +159,7 @@ impl Binder<'_> {
         scope.scalars.extend(factor.is_scalar.then_some(offset));
         let row_names = factor.row_names.map(|names| (factor.alias.clone(), names));
         scope.row_names.extend(row_names);
+        scope.closed.append(factor.closed, offset);
         scope.add(ScopeTable {
             table: match &step.source {
                 Source::Table { table, .. } => Some(table.meta.oid),
@@ -249,14 +255,23 @@ impl Binder<'_> {
         if let Some(mut factor) = self.transition_table(schema.as_deref(), &plain) {
             return factor.rename(alias).map(|()| factor);
         }
-        let table = match self.catalog.readable_relation(schema.as_deref(), &plain) {
+        let relation = self.catalog.readable_relation(schema.as_deref(), &plain);
+        if alias.is_some_and(|alias| alias.name.value == TARGET_ALIAS)
+            && let Some(factor) = self.copy_target(relation)?
+        {
+            return Ok(factor);
+        }
+        let closed = self.closed_for_reader(relation);
+        let table = match relation {
             Some(Relation::Table(table)) if self.withholds(table) => {
-                return self.expanded(plain, alias, |binder| binder.permitted_rows(table));
+                let factor = self.expanded(plain, alias, |binder| binder.permitted_rows(table))?;
+                return Ok(Factor { closed, ..factor });
             }
             Some(Relation::Table(table)) => Arc::clone(table),
             Some(Relation::View(view)) => {
                 self.require_select(view.secured())?;
-                return self.expanded(plain, alias, |binder| binder.view_query(view));
+                let factor = self.expanded(plain, alias, |binder| binder.view_query(view))?;
+                return Ok(Factor { closed, ..factor });
             }
             Some(Relation::Sequence(sequence)) => {
                 self.require_select(sequence.secured())?;
@@ -299,10 +314,45 @@ impl Binder<'_> {
         };
         let mut factor = Factor {
             visible,
+            closed,
             ..Factor::new(source, plain, columns)
         };
         factor.rename_typed(alias)?;
         Ok(factor)
+    }
+
+    pub(super) fn closed_for_reader(&self, relation: Option<Relation<'_>>) -> Closed {
+        // The columns are closed outside of the query that withholds personal values.
+        if self.authority.is_withholding && self.authority.policies.is_empty() {
+            return Closed::default();
+        }
+        match relation {
+            Some(Relation::Table(table)) => self.closed_in_table(self.reader(), table),
+            Some(Relation::View(view)) => self.closed_in_view(self.reader(), view),
+            _ => Closed::default(),
+        }
+    }
+
+    /// COPY FROM plans a SELECT to learn its columns. A role that may not read them all gets a
+    /// source that only describes them, and that the executor refuses.
+    fn copy_target(&self, relation: Option<Relation<'_>>) -> Result<Option<Factor>> {
+        let table = match relation {
+            Some(Relation::Table(table)) if !table.is_system => Arc::clone(table),
+            Some(Relation::View(view)) => view.as_table(self.catalog),
+            _ => return Ok(None),
+        };
+        let secured = super::access::secured_target(&table);
+        if self
+            .catalog
+            .allows(self.reader(), secured, Privileges::SELECT)
+        {
+            return Ok(None);
+        }
+        self.require_named(self.reader(), secured, Privileges::INSERT)?;
+        let columns = table.visible_columns().iter();
+        let columns = columns.map(|c| (c.name.clone(), c.data_type)).collect();
+        let source = Source::System { table };
+        Ok(Some(Factor::new(source, TARGET_ALIAS.to_owned(), columns)))
     }
 
     /// A relation that is bound as a query.
@@ -344,12 +394,16 @@ impl Binder<'_> {
         let rows = match &mut self.ctes[position].of {
             CteOf::Working { id, columns, uses } => {
                 *uses += 1;
-                Some((*id, columns.clone(), true))
+                Some((*id, columns.clone(), Closed::default(), true))
             }
-            CteOf::Written { id, columns } => Some((*id, columns.clone(), false)),
+            CteOf::Written {
+                id,
+                columns,
+                closed,
+            } => Some((*id, columns.clone(), closed.clone(), false)),
             CteOf::Query { .. } | CteOf::Hidden(_) => None,
         };
-        if let Some((id, columns, recursive)) = rows {
+        if let Some((id, columns, closed, recursive)) = rows {
             let name = self.ctes[position].name.clone();
             let source = Source::Working {
                 id,
@@ -357,6 +411,7 @@ impl Binder<'_> {
                 recursive,
             };
             let mut factor = Factor::new(source, name, columns);
+            factor.closed = closed;
             // MERGE keeps hidden columns behind those of its source.
             factor.visible -= factor
                 .columns

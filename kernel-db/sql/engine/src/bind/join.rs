@@ -80,6 +80,7 @@ impl Binder<'_> {
             }
             let l = take(&mut left, name, "left")?;
             let r = take(&mut right, name, "right")?;
+            self.scope()?.closed.require_open([l.place, r.place])?;
             let (l_value, r_value) = (l.value(0), r.value(0));
             let column = merged(l, r, kind)?;
             equalities.push(self.compare(CompareOp::Eq, l_value, r_value)?);

@@ -8,14 +8,17 @@ use sqlparser::ast::{
 use sqlparser::parser::Parser;
 
 use super::Binder;
+use super::closed::Closed;
 use super::recursive::{Cte, CteOf};
+use super::scope::unchecked_column;
 use super::with_writes::BoundStatement;
-use crate::catalog::Table;
+use crate::catalog::{Privileges, Relation, Table};
 use crate::plan::{Part, Plan};
 use crate::prepare::Kind;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::{does_nothing, overriding};
 use kernel_sql_syntax::parser::DIALECT;
+use kernel_sql_syntax::{ident, object_name};
 
 /// The name of the joined rows. They have the source's columns, then `CLAUSE` and the target's key.
 const JOINED: &str = "\0merge";
@@ -63,7 +66,8 @@ impl Binder<'_> {
             target: name_of(&written.table)?,
             source: name_of(&written.source)?,
         };
-        let query = self.query(&merge.joined()?)?;
+        let (source_names, closed) = self.partly_closed(&written.source)?.unzip();
+        let query = self.query(&merge.joined(source_names)?)?;
         let columns: Vec<_> = query
             .columns
             .iter()
@@ -76,10 +80,18 @@ impl Binder<'_> {
             Some(("merge".to_string(), id)),
             Plan::Query(query),
         ));
-        let (name, of) = (JOINED.to_string(), CteOf::Written { id, columns });
+        let name = JOINED.to_string();
+        let of = CteOf::Written {
+            id,
+            columns,
+            closed: closed.unwrap_or_default(),
+        };
         self.ctes.push(Cte { name, of });
         let mut actions = Vec::new();
         for (number, clause) in (1..).zip(&written.clauses) {
+            if let MergeAction::Insert(insert) = &clause.action {
+                self.require_inserted(&table, insert)?;
+            }
             if let Some(statement) = merge.action(number, &clause.action)? {
                 actions.push(Part::new(None, self.write(&statement)?.1));
             }
@@ -90,10 +102,64 @@ impl Binder<'_> {
         with.merge = Some((id, clause));
         Ok((Kind::Update, Plan::With(with), Vec::new()))
     }
+
+    /// The column names of a source that the role may read only in part, and the closed ones.
+    fn partly_closed(&self, source: &TableFactor) -> Result<Option<(Vec<String>, Closed)>> {
+        let TableFactor::Table {
+            name,
+            alias,
+            args: None,
+            ..
+        } = source
+        else {
+            return Ok(None);
+        };
+        let (schema, plain) = object_name(name)?;
+        if self.names_with_query(source)
+            || self.transition_table(schema.as_deref(), &plain).is_some()
+        {
+            return Ok(None);
+        }
+        let relation = self.catalog.readable_relation(schema.as_deref(), &plain);
+        let closed = self.closed_for_reader(relation);
+        let columns = match relation {
+            _ if closed.is_empty() => return Ok(None),
+            Some(Relation::Table(table)) => table.visible_columns(),
+            Some(Relation::View(view)) => &view.columns,
+            _ => return Ok(None),
+        };
+        let mut names = Vec::from_iter(columns.iter().map(|column| column.name.clone()));
+        for (name, new) in names.iter_mut().zip(alias.iter().flat_map(|a| &a.columns)) {
+            *name = ident(&new.name);
+        }
+        let closed = closed.projected(0..names.len());
+        Ok(Some((names, closed)))
+    }
+
+    /// An INSERT action also needs the privilege on a column whose value is DEFAULT.
+    fn require_inserted(&self, table: &Table, action: &ast::MergeInsertExpr) -> Result<()> {
+        let ast::MergeInsertKind::Values(values) = &action.kind else {
+            return Ok(());
+        };
+        if table.meta.column_acls.is_empty() || values.rows.is_empty() {
+            return Ok(());
+        }
+        let (_, named) = overriding(&action.columns);
+        let positions = if named.is_empty() {
+            let all = 0..table.visible_columns().len();
+            all.take(values.rows[0].len()).collect()
+        } else {
+            let positions = named.iter().map(|name| self.written_column(table, name));
+            positions.collect::<Result<Vec<_>>>()?
+        };
+        let writer = self.catalog.current_role();
+        self.require_written(writer, table, Privileges::INSERT, positions)
+    }
 }
 
 impl Merge<'_> {
-    fn joined(&self) -> Result<ast::Query> {
+    /// With `source_names`, the source's columns are read without a check, which their uses get.
+    fn joined(&self, source_names: Option<Vec<String>>) -> Result<ast::Query> {
         let mut query = select(self.written.source.clone())?;
         let SetExpr::Select(select) = query.body.as_mut() else {
             return Err(Error::internal("a template is no SELECT"));
@@ -111,6 +177,13 @@ impl Merge<'_> {
             all,
             ast::WildcardAdditionalOptions::default(),
         )];
+        if let Some(names) = source_names {
+            let item = |(position, name): (usize, &String)| SelectItem::ExprWithAlias {
+                expr: column(&self.source, unchecked_column(position)),
+                alias: quoted(name),
+            };
+            select.projection = names.iter().enumerate().map(item).collect();
+        }
         let keys = self.keys();
         let unmatched = keys.first().map(|(key, _)| ast::CaseWhen {
             condition: Expr::IsNull(Box::new(key.clone())),
@@ -130,9 +203,8 @@ impl Merge<'_> {
     /// The columns of the target's primary key, each with its name among the joined rows.
     fn keys(&self) -> Vec<(Expr, Ident)> {
         let key = |place: &usize| {
-            let name = &self.table.columns[*place].name;
             (
-                column(&self.target, quoted(name)),
+                column(&self.target, unchecked_column(*place)),
                 quoted(&format!("\0key {place}")),
             )
         };

@@ -13,6 +13,7 @@ mod between;
 mod branch;
 mod call;
 mod calls;
+mod closed;
 mod coerce;
 mod composites;
 mod conflict;

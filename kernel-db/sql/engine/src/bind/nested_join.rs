@@ -38,10 +38,12 @@ impl Binder<'_> {
         let (inner, types) = bound?;
         if alias.is_some() {
             let visible = scope.columns.iter().filter(|column| column.visible);
+            let closed = scope.closed.projected(visible.clone().map(|c| c.place));
             let named = visible.map(|c| (c.value(0).expr, (c.name.clone(), c.data_type)));
             let (project, columns): (Vec<Expr>, Vec<_>) = named.unzip();
             let source = subquery(inner, &types, project, &columns);
             let mut factor = Factor::new(source, String::new(), columns);
+            factor.closed = closed;
             factor.rename(alias)?;
             factor.make_lockable();
             return self.add(factor, kind, from);

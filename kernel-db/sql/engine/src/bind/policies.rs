@@ -12,7 +12,7 @@ use super::Binder;
 use crate::Value;
 use crate::catalog::{Policy, PolicyCommand, Privileges, Restriction, RowSecurity, Table, denied};
 use crate::plan::{
-    Conflict, ConflictAction, Expr, PolicyCheck, RowPolicies, RowRules, Source, Step,
+    Assignment, Conflict, ConflictAction, Expr, PolicyCheck, RowPolicies, RowRules, Source, Step,
 };
 use kernel_base::branch::Writer;
 use kernel_base::error::{Error, Result};
@@ -226,6 +226,19 @@ impl Binder<'_> {
         }
     }
 
+    /// 42501 unless `writer` may update each assigned column.
+    fn require_assigned(&self, writer: u32, table: &Table, list: &[Assignment]) -> Result<()> {
+        if list.is_empty() {
+            return Ok(());
+        }
+        let fields = list.iter().flat_map(|assignment| &assignment.fields);
+        let positions = list
+            .iter()
+            .chain(fields)
+            .map(|assignment| assignment.column);
+        self.require_written(writer, table, Privileges::UPDATE, positions)
+    }
+
     /// Checks an INSERT's privileges, and adds the policies on its rows to `rules`.
     pub(super) fn authorize_insert(
         &mut self,
@@ -250,6 +263,7 @@ impl Binder<'_> {
             filter,
         }) = conflict.map(|c| &c.action)
         {
+            self.require_assigned(writer, &table, assignments)?;
             let values = assignments.iter().map(|own| &own.value).chain(filter);
             self.refuse_personal_reads(&table, values.chain(returning.into_iter().flatten()), &[])?;
         }
@@ -276,6 +290,7 @@ impl Binder<'_> {
         command: PolicyCommand,
         rules: &mut RowRules,
         steps: &mut [Step],
+        assignments: &[Assignment],
         reads: bool,
     ) -> Result<()> {
         let own = match command {
@@ -285,6 +300,7 @@ impl Binder<'_> {
         if let Some(Source::Query(query)) = steps.first().map(|step| &step.source)
             && let Some((_, writer)) = query.view
         {
+            self.require_assigned(writer, &rules.table, assignments)?;
             return self.require_write(writer, &rules.table, with_select(own, reads));
         }
         let Some(Source::Table {
@@ -297,6 +313,7 @@ impl Binder<'_> {
             return Err(Error::internal("a write without its table"));
         };
         self.require_write(*reader, table, with_select(own, reads))?;
+        self.require_assigned(*reader, table, assignments)?;
         rules.writer = self.signature(*reader);
         if reads {
             *guard = self.guard(*reader, table, &[command, PolicyCommand::Select])?;
@@ -311,7 +328,7 @@ impl Binder<'_> {
     }
 }
 
-pub(super) fn with_select(privileges: Privileges, reads: bool) -> Privileges {
+fn with_select(privileges: Privileges, reads: bool) -> Privileges {
     match reads {
         true => privileges | Privileges::SELECT,
         false => privileges,

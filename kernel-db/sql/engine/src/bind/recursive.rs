@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier};
 
 use super::Binder;
+use super::closed::Closed;
 use super::query::cast_columns;
 use super::run_once::{Usage, share_marked};
 use super::with_writes::written;
@@ -37,6 +38,8 @@ pub enum CteOf {
     Written {
         id: usize,
         columns: Vec<(String, DataType)>,
+        /// Of the joined rows of MERGE, the source's columns that the role may not read.
+        closed: Closed,
     },
     /// The query that is being bound, inside of itself: the rows of its last round.
     Working {

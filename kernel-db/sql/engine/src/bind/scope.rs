@@ -4,7 +4,9 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use sqlparser::ast;
+use sqlparser::tokenizer::Span;
 
+use super::closed::Closed;
 use super::record_fields::expanded_record;
 use super::rows::{with_names, with_names_unless};
 use super::stored::identifier;
@@ -18,6 +20,21 @@ use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::ident;
 use kernel_sql_types::errors::no_column;
+
+/// With a position behind it, this names a column that the kernel reads by itself. Such a use needs
+/// no privilege. No statement can contain the name.
+const BY_POSITION: &str = "\0column ";
+
+/// The name under which generated syntax reads a table's column without a privilege.
+pub(super) fn unchecked_column(position: usize) -> ast::Ident {
+    ast::Ident::with_quote('"', format!("{BY_POSITION}{position}"))
+}
+
+/// The inverse of [`unchecked_column`]. A name from a statement's text has a span.
+fn unchecked_position(id: &ast::Ident) -> Option<usize> {
+    let position = id.value.strip_prefix(BY_POSITION)?.parse().ok();
+    position.filter(|_| id.span == Span::empty())
+}
 
 /// A table of FROM under its alias.
 #[derive(Clone, Debug)]
@@ -41,6 +58,11 @@ impl ScopeTable {
             return crate::catalog::upgrade::unnamed_output(names, &self.alias);
         }
         names.position(|name| name == column)
+    }
+
+    /// The places of the columns that `*` shows.
+    fn visible_places(&self) -> std::ops::Range<usize> {
+        self.offset..self.offset + self.visible
     }
 }
 
@@ -102,6 +124,8 @@ pub struct Scope {
     pub row_names: Vec<(String, Vec<String>)>,
     /// The aliases of `JOIN ... USING (...) AS alias`, each with the merged columns.
     pub join_aliases: Vec<(String, Vec<ScopeColumn>)>,
+    /// The places that the role may not read. No merged column is among them.
+    pub closed: Closed,
 }
 
 impl Scope {
@@ -144,6 +168,7 @@ impl Scope {
         self.scalars.extend(other.scalars);
         self.row_names.extend(other.row_names);
         self.join_aliases.extend(other.join_aliases);
+        self.closed.append(other.closed, offset);
         offset
     }
 
@@ -289,7 +314,9 @@ impl Binder<'_> {
     /// The nearest column of this name, or else the whole row of the nearest table of this name.
     fn column(&mut self, name: &str) -> Result<Option<Typed>> {
         for (depth, scope) in self.scopes.iter_mut().rev().enumerate() {
-            if let Some(value) = scope.find(name)?.map(|column| column.value(depth)) {
+            if let Some(column) = scope.find(name)? {
+                scope.closed.require_open([column.place])?;
+                let value = column.value(depth);
                 scope.references += 1;
                 return Ok(Some(value));
             }
@@ -313,9 +340,8 @@ impl Binder<'_> {
                 false,
             )));
         }
-        let found = self
-            .nearest_table(name)?
-            .map(|(depth, table)| (depth, table.clone()));
+        let found = self.readable_table(name)?;
+        let found = found.map(|(depth, table)| (depth, table.clone()));
         Ok(found.map(|(depth, table)| {
             let scope = &self.scopes[self.scopes.len() - 1 - depth];
             if scope.scalars.contains(&table.offset) {
@@ -347,7 +373,7 @@ impl Binder<'_> {
         if let Some(merged) = self.merged_columns(alias) {
             return Ok(Some(merged));
         }
-        Ok(self.nearest_table(alias)?.map(|(depth, table)| {
+        Ok(self.readable_table(alias)?.map(|(depth, table)| {
             let visible = table.columns[..table.visible].iter().zip(table.offset..);
             visible
                 .map(|((name, of), place)| (name.clone(), Self::place(depth, place, *of)))
@@ -369,12 +395,24 @@ impl Binder<'_> {
         )
     }
 
-    /// The nearest table with this alias, and how many levels further out it is.
-    fn nearest_table(&mut self, alias: &str) -> Result<Option<(usize, &ScopeTable)>> {
+    /// As `nearest_table`, for a use of all its columns. 42501 if one of them is closed.
+    fn readable_table(&mut self, alias: &str) -> Result<Option<(usize, &ScopeTable)>> {
+        let Some((depth, table, closed)) = self.nearest_table(alias)? else {
+            return Ok(None);
+        };
+        closed.require_open(table.visible_places())?;
+        Ok(Some((depth, table)))
+    }
+
+    /// The nearest table with this alias, how many levels further out it is, and the closed places
+    /// of that level.
+    fn nearest_table(&mut self, alias: &str) -> Result<Option<(usize, &ScopeTable, &Closed)>> {
         for (depth, scope) in self.scopes.iter_mut().rev().enumerate() {
             if scope.table(alias)?.is_some() {
                 scope.references += 1;
-                return Ok(scope.table(alias)?.map(|table| (depth, table)));
+                let scope = &*scope;
+                let table = scope.table(alias)?;
+                return Ok(table.map(|table| (depth, table, &scope.closed)));
             }
         }
         Ok(None)
@@ -388,7 +426,7 @@ impl Binder<'_> {
         else {
             return Err(Error::syntax("a name is missing"));
         };
-        let place = self.column_of(table, column);
+        let place = self.column_of(table, column, parts.last().and_then(unchecked_position));
         let place = place.map_err(|e| self.at(e, parts[0].span))?;
         let variable = self.variable(&names.join("."));
         let owner = names[..names.len() - 1].join(".");
@@ -438,15 +476,29 @@ impl Binder<'_> {
     }
 
     /// The column of the nearest table of that name: none without such a table, none in it without such a column.
-    fn column_of(&mut self, table: &str, column: &str) -> Result<Option<Option<Typed>>> {
+    /// `unchecked` is the position of a column that needs no privilege.
+    fn column_of(
+        &mut self,
+        table: &str,
+        column: &str,
+        unchecked: Option<usize>,
+    ) -> Result<Option<Option<Typed>>> {
         if let Some(merged) = self.merged_columns(table) {
             let found = merged.into_iter().find(|(name, _)| name == column);
             return Ok(Some(found.map(|(_, value)| value)));
         }
-        Ok(self.nearest_table(table)?.map(|(depth, found)| {
-            let at = found.position(column);
-            at.map(|i| Self::place(depth, found.offset + i, found.columns[i].1))
-        }))
+        let Some((depth, found, closed)) = self.nearest_table(table)? else {
+            return Ok(None);
+        };
+        let position = unchecked.or_else(|| found.position(column));
+        let Some(at) = position.filter(|at| *at < found.columns.len()) else {
+            return Ok(Some(None));
+        };
+        let place = found.offset + at;
+        if unchecked.is_none() {
+            closed.require_open([place])?;
+        }
+        Ok(Some(Some(Self::place(depth, place, found.columns[at].1))))
     }
 
     /// For `name.*` of a record variable that no table hides: its fields, as `name.field`.

@@ -235,7 +235,11 @@ impl Binder<'_> {
             self.check_is_no_record(alias)?;
             named
         } else {
-            let visible = self.scope()?.columns.iter().filter(|c| c.visible);
+            let scope = self.scope()?;
+            let visible = scope.columns.iter().filter(|c| c.visible);
+            scope
+                .closed
+                .require_open(visible.clone().map(|c| c.place))?;
             visible.map(|c| (c.name.clone(), c.value(0))).collect()
         };
         let split = |(name, Typed { expr, data_type })| (expr, Column { name, data_type });

@@ -44,6 +44,9 @@ impl Binder<'_> {
                 }
             };
             scope.references += 1;
+            if stored(own).is_some() {
+                scope.closed.require_whole(own.offset)?;
+            }
             let column = |at: usize| Self::place(depth, own.offset + at, own.columns[at].1);
             return match (
                 stored(own).filter(|table| table.columns.len() <= own.columns.len()),

@@ -3,6 +3,7 @@
 use sqlparser::ast::{self, SetExpr, Statement};
 
 use super::Binder;
+use super::closed::Closed;
 use super::recursive::{Cte, CteOf};
 use crate::plan::{Part, Plan, With, sites};
 use crate::prepare::{Column, Kind};
@@ -100,7 +101,11 @@ impl Binder<'_> {
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 message,
             ))),
-            false => CteOf::Written { id, columns },
+            false => CteOf::Written {
+                id,
+                columns,
+                closed: Closed::default(),
+            },
         };
         let cte = Some((name.clone(), id));
         self.ctes.push(Cte { name, of });

@@ -6,12 +6,13 @@ use sqlparser::ast;
 
 use super::Binder;
 use super::assignments::generated_always;
+use super::closed::Closed;
 use super::from::From;
 use super::policies::{key_conditions, reads_target, steps_read_target};
 use super::rules::Writes;
 use super::scope::Scope;
 use crate::DataType;
-use crate::catalog::{ColumnDef, Identity, PolicyCommand, Table, TriggerEvent};
+use crate::catalog::{ColumnDef, Identity, PolicyCommand, Privileges, Table, TriggerEvent};
 use crate::plan::choose::{self, Planned};
 use crate::plan::{
     Access, Assignment, Conflict, ConflictAction, Delete, Expr, Insert, InsertSource, JoinKind,
@@ -53,8 +54,12 @@ impl Binder<'_> {
             named: !names.is_empty(),
             overriding,
         };
-        let source = match insert.source.as_deref() {
-            None => InsertSource::Values(vec![self.full_row(&table, &targets, None)?]),
+        let closed = self.closed_in_table(writer, &table);
+        let (source, width) = match insert.source.as_deref() {
+            None => (
+                InsertSource::Values(vec![self.full_row(&table, &targets, None)?]),
+                0,
+            ),
             Some(query) => self.insert_source(&table, &targets, query)?,
         };
         let alias = insert
@@ -66,7 +71,9 @@ impl Binder<'_> {
             Some(_) if table.is_view => {
                 return Err(Error::unsupported("ON CONFLICT on a view").hint("write to its table"));
             }
-            Some(ast::OnInsert::OnConflict(on)) => Some(self.on_conflict(&table, &alias, on)?),
+            Some(ast::OnInsert::OnConflict(on)) => {
+                Some(self.on_conflict(&table, &alias, on, &closed)?)
+            }
             Some(_) => {
                 return Err(
                     Error::syntax("ON DUPLICATE KEY is not valid PostgreSQL syntax")
@@ -77,8 +84,10 @@ impl Binder<'_> {
         let assigned = conflict.as_ref().map_or(&[][..], Conflict::assignments);
         let mut rules = self.rules(&table, Writes::Insert(assigned))?;
         let (returning, columns) =
-            self.returning_of(&table, &alias, insert.returning.as_deref())?;
+            self.returning_of(&table, &alias, insert.returning.as_deref(), closed)?;
         self.authorize_insert(writer, &mut rules, conflict.as_ref(), returning.as_ref())?;
+        let inserted = targets.columns.iter().copied().take(width);
+        self.require_written(writer, &table, Privileges::INSERT, inserted)?;
         let subqueries = in_values(&source)
             || conflict.as_ref().is_some_and(in_conflict)
             || returning.iter().flatten().any(Expr::has_subquery);
@@ -105,13 +114,21 @@ impl Binder<'_> {
         table: &Table,
         alias: &str,
         items: Option<&[ast::SelectItem]>,
+        mut closed: Closed,
     ) -> Result<(Option<Vec<Expr>>, Vec<Column>)> {
         let Some(items) = items else {
             return Ok((None, Vec::new()));
         };
         let mut target = Self::target_scope(table, alias.to_string(), 0);
         self.add_xmax(table, &mut target);
-        self.scopes.push(Scope::of(target));
+        if let Err(error) = closed.require_whole(0) {
+            // The place of `xmax`.
+            closed.close(table.columns.len(), error);
+        }
+        self.scopes.push(Scope {
+            closed,
+            ..Scope::of(target)
+        });
         let bound = self.without_aggregates("RETURNING", |b| b.returning(Some(items)));
         self.scopes.pop();
         bound
@@ -134,12 +151,13 @@ impl Binder<'_> {
         Ok(targets)
     }
 
+    /// Also returns how many of the targets get a value.
     fn insert_source(
         &mut self,
         table: &Table,
         targets: &Targets,
         query: &ast::Query,
-    ) -> Result<InsertSource> {
+    ) -> Result<(InsertSource, usize)> {
         if let ast::SetExpr::Values(values) = query.body.as_ref()
             && query.order_by.is_none()
             && query.limit_clause.is_none()
@@ -164,7 +182,7 @@ impl Binder<'_> {
                 Ok(())
             });
             self.scopes.pop();
-            return bound.map(|()| InsertSource::Values(rows));
+            return bound.map(|()| (InsertSource::Values(rows), width));
         }
         // DISTINCT compares, and must know the types before.
         if let ast::SetExpr::Select(select) = query.body.as_ref()
@@ -192,10 +210,8 @@ impl Binder<'_> {
                 },
             );
         }
-        Ok(InsertSource::Query {
-            query: Box::new(query),
-            columns,
-        })
+        let query = Box::new(query);
+        Ok((InsertSource::Query { query, columns }, types.len()))
     }
 
     /// One row of VALUES as an expression per column of the table.
@@ -260,6 +276,7 @@ impl Binder<'_> {
         let writer = self.writer(table.secured())?;
         self.scope()?
             .add(Self::target_scope(table, alias.clone(), 0));
+        self.scope()?.closed = self.closed_in_table(writer, table);
         let width = table.columns.len();
         let source = if table.is_view {
             self.view_rows(table, writer)?
@@ -326,7 +343,7 @@ impl Binder<'_> {
             let values = values.chain(returning.iter().flatten());
             binder.refuse_personal_reads(&table, values.clone(), &[])?;
             let reads = reads || reads_target(table.columns.len(), values);
-            binder.authorize_change(command, &mut rules, &mut steps, reads)?;
+            binder.authorize_change(command, &mut rules, &mut steps, &assignments, reads)?;
             let (filter, known) = (planned.filter, planned.known);
             let subqueries =
                 in_assignments(&assignments) || returning.iter().flatten().any(Expr::has_subquery);
@@ -370,7 +387,7 @@ impl Binder<'_> {
             let (returning, columns) = binder.returning(delete.returning.as_deref())?;
             binder.refuse_personal_reads(&table, returning.iter().flatten(), &[])?;
             let reads = reads || reads_target(table.columns.len(), returning.iter().flatten());
-            binder.authorize_change(command, &mut rules, &mut steps, reads)?;
+            binder.authorize_change(command, &mut rules, &mut steps, &[], reads)?;
             let subqueries = returning.iter().flatten().any(Expr::has_subquery);
             Ok((
                 Delete {

@@ -147,7 +147,7 @@ impl Catalog {
         object: Secured<'_>,
         version: Option<u64>,
     ) -> (Privileges, Privileges) {
-        let all = object.kind.all();
+        let all = object.all();
         if self.is_superuser_role(role) {
             return (all, all);
         }
@@ -186,7 +186,7 @@ impl Catalog {
     }
 
     /// As `allows`, but later rights count too.
-    fn allows_today(&self, role: u32, object: Secured<'_>, any: Privileges) -> bool {
+    pub(super) fn allows_today(&self, role: u32, object: Secured<'_>, any: Privileges) -> bool {
         self.privileges_at(role, object, None).0.intersects(any)
     }
 

@@ -43,6 +43,9 @@ impl Privileges {
     pub const CREATE: Self = Self(1 << 9);
     pub const TEMPORARY: Self = Self(1 << 10);
     pub const CONNECT: Self = Self(1 << 11);
+    /// Those that can be granted on a column.
+    pub const OF_COLUMNS: Self =
+        Self(Self::INSERT.0 | Self::SELECT.0 | Self::UPDATE.0 | Self::REFERENCES.0);
 
     /// The privilege with this keyword, in any case.
     pub fn named(keyword: &str) -> Option<Self> {
@@ -226,6 +229,8 @@ pub struct Secured<'a> {
     pub kind: AclKind,
     /// The kind as messages name it.
     pub noun: &'static str,
+    /// The number of a column, if this stands for one column of a table or a view.
+    pub column: Option<u16>,
 }
 
 impl<'a> Secured<'a> {
@@ -243,8 +248,19 @@ impl<'a> Secured<'a> {
         }
     }
 
-    /// None if the object has the initial list of its kind.
+    /// The privileges that can be granted on it.
+    pub fn all(self) -> Privileges {
+        match self.column {
+            Some(_) => Privileges::OF_COLUMNS,
+            None => self.kind.all(),
+        }
+    }
+
+    /// None if the object has the initial list of its kind. That of a column is empty.
     pub fn explicit_acl(self) -> Option<Cow<'a, Acl>> {
+        if let Some(number) = self.column {
+            return self.meta.column_acls.get(&number).map(Cow::Borrowed);
+        }
         if !self.is_initial_public() {
             return self.meta.acl.as_ref().map(Cow::Borrowed);
         }
@@ -254,7 +270,10 @@ impl<'a> Secured<'a> {
     }
 
     pub fn acl(self) -> Cow<'a, Acl> {
-        let initial = || Cow::Owned(self.kind.initial(self.owner()));
+        let initial = || match self.column {
+            Some(_) => Cow::Owned(Acl::default()),
+            None => Cow::Owned(self.kind.initial(self.owner())),
+        };
         self.explicit_acl().unwrap_or_else(initial)
     }
 }
@@ -263,7 +282,13 @@ macro_rules! secured {
     ($($variant:ident($def:ty) $kind:ident $noun:literal),* $(,)?) => {
         $(impl $def {
             pub fn secured(&self) -> Secured<'_> {
-                Secured { meta: &self.meta, name: &self.name, kind: AclKind::$kind, noun: $noun }
+                Secured {
+                    meta: &self.meta,
+                    name: &self.name,
+                    kind: AclKind::$kind,
+                    noun: $noun,
+                    column: None,
+                }
             }
         })*
 

@@ -49,12 +49,23 @@ impl Catalog {
         roles.contains(&object.owner()) && self.had(object.meta, Right::Ownership, version)
     }
 
-    /// The object's grants, without those that are later than this catalogue's rights.
+    /// The object's grants, without those that are later than this catalogue's rights. Those of a
+    /// column include its relation's.
     pub fn grants<'a>(&self, object: Secured<'a>) -> Cow<'a, Acl> {
         self.grants_at(object, self.rights_version)
     }
 
     pub(super) fn grants_at<'a>(&self, object: Secured<'a>, version: Option<u64>) -> Cow<'a, Acl> {
+        let listed = self.listed_at(object, version);
+        if object.column.is_none() {
+            return listed;
+        }
+        let mut both = self.listed_at(object.whole(), version).into_owned();
+        listed.entries().iter().for_each(|grant| both.grant(*grant));
+        Cow::Owned(both)
+    }
+
+    fn listed_at<'a>(&self, object: Secured<'a>, version: Option<u64>) -> Cow<'a, Acl> {
         let all = object.acl();
         if version.is_none() {
             return all;
@@ -62,7 +73,7 @@ impl Catalog {
         let mut held = Acl::clone(&all);
         for grant in all.entries() {
             for (one, ..) in grant.privileges.each() {
-                if !self.had(object.meta, Right::Privilege(grant.grantee, one), version) {
+                if !self.had(object.meta, Right::on(object, grant.grantee, one), version) {
                     held.revoke(Grant::new(grant.grantee, grant.grantor, one));
                 }
             }

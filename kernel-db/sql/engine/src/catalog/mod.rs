@@ -12,6 +12,7 @@ mod access;
 mod acl;
 mod audit;
 mod casts;
+mod column_access;
 mod dependencies;
 mod enums;
 mod extension;

@@ -29,6 +29,9 @@ pub struct Meta {
     /// None until a privilege is granted or revoked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acl: Option<Acl>,
+    /// The lists of a table's or a view's columns, by their numbers. None of them is empty.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub column_acls: BTreeMap<u16, Acl>,
     /// When the rights on the object began, or those of a role.
     #[serde(skip_serializing_if = "Since::is_empty")]
     pub since: Since,
@@ -45,6 +48,7 @@ impl Meta {
             depends: Vec::new(),
             owner: BOOTSTRAP_ROLE,
             acl: None,
+            column_acls: BTreeMap::new(),
             since: Since::default(),
         }
     }

@@ -203,7 +203,12 @@ impl Catalog {
             && !old.schema.starts_with(PG_TEMP)
             && old.columns.iter().all(has_type)
             && old.is_declared_like(table);
-        is_usable.then(|| old.with_the_rules_of(table))
+        let mut read = is_usable.then(|| old.with_the_rules_of(table))?;
+        if old.dropped_columns != table.dropped_columns {
+            // Today's numbers mean other columns.
+            read.meta.column_acls.clear();
+        }
+        Some(read)
     }
 
     /// False if the type has a composite type whose fields differ in `then`.

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Object, PUBLIC_ROLE, Privileges, RowSecurity, Table};
+use super::{Catalog, Object, PUBLIC_ROLE, Privileges, RowSecurity, Secured, Table};
 
 /// A table remembers this many earlier sets of policies.
 const FORMER_POLICIES_MAX: usize = 16;
@@ -64,6 +64,18 @@ pub enum Right {
     Departure(u32),
     Inheritance,
     BypassRls,
+    /// One privilege of a grantee on the column with this number.
+    ColumnPrivilege(u32, u16, Privileges),
+}
+
+impl Right {
+    /// One privilege of a grantee in the list of `object`.
+    pub(super) fn on(object: Secured<'_>, grantee: u32, privilege: Privileges) -> Self {
+        match object.column {
+            Some(number) => Self::ColumnPrivilege(grantee, number, privilege),
+            None => Self::Privilege(grantee, privilege),
+        }
+    }
 }
 
 /// The policies that a table had until a commit.
@@ -201,9 +213,11 @@ fn rights(object: &Object) -> BTreeSet<Right> {
     let mut all = BTreeSet::new();
     if let Some(secured) = secured {
         all.insert(Right::Ownership);
-        for grant in secured.acl().entries() {
-            let each = grant.privileges.each();
-            all.extend(each.map(|(one, ..)| Right::Privilege(grant.grantee, one)));
+        for part in secured.granted_columns().chain([secured]) {
+            for grant in part.acl().entries() {
+                let each = grant.privileges.each();
+                all.extend(each.map(|(one, ..)| Right::on(part, grant.grantee, one)));
+            }
         }
     }
     all
@@ -279,12 +293,18 @@ fn dated(old: Option<&Object>, new: &Object, cause: Cause) -> Since {
         let start = match right {
             Right::Ownership => ownership,
             // The former schema may have been closed to the grantee.
-            Right::Privilege(role, _) if is_moved && Some(role) != owner(new) => {
+            Right::Privilege(role, _) | Right::ColumnPrivilege(role, ..)
+                if is_moved && Some(role) != owner(new) =>
+            {
                 before.start_of(right).max(now)
             }
             _ if held.contains(&right) => before.start_of(right),
             // An owner can always grant to itself.
-            Right::Privilege(role, _) if Some(role) == owner(new) => ownership,
+            Right::Privilege(role, _) | Right::ColumnPrivilege(role, ..)
+                if Some(role) == owner(new) =>
+            {
+                ownership
+            }
             _ => now,
         };
         since.add(right, start);

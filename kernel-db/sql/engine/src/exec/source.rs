@@ -41,6 +41,10 @@ pub fn rows(
         },
         Source::System { table } => {
             table.require_populated()?;
+            if !table.is_system {
+                // The source only describes the target of a COPY FROM.
+                return Err(table.secured().denied());
+            }
             ctx.check_system_relation(table)?;
             let rows = crate::extensions::system()?.rows(table, ctx)?;
             streamed(rows, ctx, f)

@@ -124,6 +124,10 @@ pub(super) fn parse(words: &mut Words<'_>) -> Result<Copy> {
     })
 }
 
+/// The alias of the table in a query that only describes the columns of COPY FROM. A role that may
+/// insert them can plan that query, but not run it.
+pub const TARGET_ALIAS: &str = "*copy target*";
+
 /// The query for these columns of a table, or for all.
 pub fn select(table: &[String], columns: &[String]) -> Result<String> {
     let mut seen = std::collections::HashSet::new();

@@ -11,7 +11,7 @@
 use serde_json::{Map, Value as Json, json};
 
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Catalog, Object, PUBLIC_ROLE, Privileges, Table};
+use kernel_sql_engine::catalog::{Catalog, Grant, Object, PUBLIC_ROLE, Privileges, Table};
 
 /// These fields follow from others, or say when and where something is stored.
 const DERIVED: [&str; 21] = [
@@ -135,17 +135,25 @@ fn fields(catalog: &Catalog, object: &Object) -> Result<Fields> {
     let mut json = stored.into_values().next().unwrap_or_default();
     let name_of = |oid: u32| name_in(catalog, oid);
     let meta = object.meta();
-    let grants = meta.acl.iter().flat_map(|acl| acl.entries()).map(|grant| {
+    let shown = |grant: &Grant, columns: &str| {
         let names = |set: Privileges| Vec::from_iter(set.each().map(|(_, name, _)| name)).join(" ");
-        let mut privileges = names(grant.privileges);
+        let mut privileges = names(grant.privileges) + columns;
         if grant.options != Privileges::NONE {
             privileges += &format!(", may grant {}", names(grant.options));
         }
         json!([name_of(grant.grantee), privileges])
-    });
+    };
+    let on_object = meta.acl.iter().flat_map(|acl| acl.entries());
+    let mut grants = Vec::from_iter(on_object.map(|grant| shown(grant, "")));
+    for (number, column) in object.fields() {
+        if let Some(acl) = meta.column_acls.get(&number) {
+            let columns = format!(" ({})", column.name);
+            grants.extend(acl.entries().iter().map(|grant| shown(grant, &columns)));
+        }
+    }
     json["meta"] = Json::Null;
     json["comment"] = json!(meta.comment);
-    json["privileges"] = grants.collect();
+    json["privileges"] = Json::Array(grants);
     json["owner_role"] = name_of(meta.owner);
     if let Object::Table(table) = object {
         name_parts(catalog, table, &mut json);

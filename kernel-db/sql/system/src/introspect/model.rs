@@ -76,7 +76,7 @@ pub(super) fn user_without_role<'a>(
 pub(super) fn is_accessible(catalog: &Catalog, object: Option<Secured<'_>>) -> bool {
     let role = catalog.current_role();
     object.is_none_or(|own| {
-        catalog.has_privileges_of(role, own.owner()) || catalog.allows(role, own, own.kind.all())
+        catalog.has_privileges_of(role, own.owner()) || catalog.allows(role, own, own.all())
     })
 }
 

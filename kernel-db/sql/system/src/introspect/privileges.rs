@@ -33,7 +33,7 @@ macro_rules! inquiries {
 
 pub(crate) static FUNCTIONS: &[Overload] = inquiries! {
     "has_table_privilege" => |args, ctx| on_relation(args, ctx, AclKind::Table.all()),
-    "has_any_column_privilege" => |args, ctx| on_relation(args, ctx, of_columns()),
+    "has_any_column_privilege" => on_any_column,
     "has_sequence_privilege" => |args, ctx| on_relation(args, ctx, AclKind::Sequence.all()),
     "has_column_privilege" (Text) => on_column,
     "has_column_privilege" (Int2) => on_column,
@@ -43,11 +43,6 @@ pub(crate) static FUNCTIONS: &[Overload] = inquiries! {
     "has_type_privilege" => on_type,
     "pg_has_role" => on_role,
 };
-
-/// A column has the privileges of its table.
-fn of_columns() -> Privileges {
-    Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::REFERENCES
-}
 
 /// The role that a name or an oid means. A user without a role stands for `dbos`.
 fn role_of(value: &Value, ctx: &FnCtx<'_>) -> Result<u32> {
@@ -138,22 +133,40 @@ fn on_relation(args: &[Value], ctx: &mut FnCtx<'_>, valid: Privileges) -> Result
     )
 }
 
+fn on_any_column(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    let inquiry = Inquiry::of(args, 2, ctx)?;
+    let catalog = catalog_of(ctx);
+    let held = relation(catalog, inquiry.object)?.map(|class| {
+        let columns = class
+            .secured()
+            .into_iter()
+            .flat_map(Secured::granted_columns);
+        let each = columns.map(|column| catalog.privileges(inquiry.role, column));
+        each.fold(inquiry.held_on(catalog, class), |all, one| {
+            (all.0 | one.0, all.1 | one.1)
+        })
+    });
+    inquiry.answer(Privileges::OF_COLUMNS, held)
+}
+
 fn on_column(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let inquiry = Inquiry::of(args, 3, ctx)?;
-    let class = match (
-        relation(catalog_of(ctx), inquiry.object)?,
-        &args[args.len() - 2],
-    ) {
-        (Some(class), Value::Text(name)) => column_number(class, name).map(|_| Some(class))?,
-        (class, number) => class.filter(|class| {
-            class
-                .columns()
-                .iter()
-                .any(|(own, _)| u32::from(*own) == oid_of(number))
-        }),
+    let catalog = catalog_of(ctx);
+    let Some(class) = relation(catalog, inquiry.object)? else {
+        return inquiry.answer(Privileges::OF_COLUMNS, None);
     };
-    let held = class.map(|own| inquiry.held_on(catalog_of(ctx), own));
-    inquiry.answer(of_columns(), held)
+    let number = match &args[args.len() - 2] {
+        Value::Text(name) => Some(column_number(class, name)?),
+        asked => {
+            let mut numbers = class.columns().into_iter().map(|(number, _)| number);
+            numbers.find(|number| u32::from(*number) == oid_of(asked))
+        }
+    };
+    let held = number.map(|number| match class.secured() {
+        Some(secured) => catalog.privileges(inquiry.role, secured.column(number)),
+        None => inquiry.held_on(catalog, class),
+    });
+    inquiry.answer(Privileges::OF_COLUMNS, held)
 }
 
 fn on_schema(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {

@@ -82,8 +82,9 @@ $$;
 
 GRANT USAGE ON SCHEMA forum TO :visitor, :member;
 GRANT SELECT ON forum.person, forum.post, forum.topic_size TO :visitor, :member;
-GRANT UPDATE ON forum.person TO :member;
-GRANT INSERT, UPDATE, DELETE ON forum.post TO :member;
+GRANT UPDATE (handle, about) ON forum.person TO :member;
+GRANT INSERT (author_id, headline, topic, tags, extra, bounty), UPDATE (headline, topic, tags), DELETE
+  ON forum.post TO :member;
 
 ALTER TABLE forum.post ENABLE ROW LEVEL SECURITY;
 CREATE POLICY everyone_reads ON forum.post FOR SELECT USING (true);

@@ -80,7 +80,9 @@ async function write(ada, bob) {
     updatePersonByHandle(input: { handle: "bob", personPatch: { ${fields} } }) {
       person { biography } } }`;
   equal(await ask(patch('biography: "Printer"'), bob), { person: { biography: "Printer" } });
-  await refused(patch('karma: "100"'), null, /permission denied/);
+  await refused(patch('biography: "Forger"'), null, /permission denied/);
+  // The API offers only the columns that a role may update.
+  await refused(patch('karma: "100"'), bob, /"karma" is not defined by type "?PersonPatch/);
 }
 
 async function read() {

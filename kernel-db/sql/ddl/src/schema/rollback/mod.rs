@@ -404,7 +404,7 @@ fn restore_missing_roles(then: &Catalog, target: &mut Catalog) {
     for object in target.changed().filter_map(|oid| target.object(oid)) {
         let meta = object.meta();
         named.insert(meta.owner);
-        let grants = meta.acl.iter().flat_map(|acl| acl.entries());
+        let grants = meta.all_grants();
         named.extend(grants.flat_map(|grant| [grant.grantee, grant.grantor]));
         if let Some(table) = object.as_table() {
             named.extend(table.row_security.policies.iter().flat_map(|p| &p.roles));

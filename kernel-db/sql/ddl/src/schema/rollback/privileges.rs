@@ -23,22 +23,8 @@ impl Keeper<'_> {
         };
         let owner = later.owner();
         let is_withheld = !is_known && guards_data(old, earlier.kind);
-        let mut acl = later.acl().into_owned();
-        for grant in later.acl().entries() {
-            if grant.grantee == owner {
-                continue;
-            }
-            let (mut privileges, mut options) = held(self.then, &earlier.acl(), grant.grantee);
-            if is_withheld || !self.reaches(grant.grantee, old, last) {
-                privileges = Privileges::NONE;
-                options = Privileges::NONE;
-            }
-            acl.revoke(Grant {
-                privileges: grant.privileges - privileges,
-                options: grant.options - options,
-                ..*grant
-            });
-        }
+        let is_open = |role| !is_withheld && self.reaches(role, old, last);
+        let acl = self.still_held(earlier, later, &is_open);
 
         let mut meta = Meta {
             version: object.meta().version,
@@ -47,6 +33,14 @@ impl Keeper<'_> {
             depends: object.meta().depends.clone(),
             ..last.meta().clone()
         };
+        meta.column_acls.clear();
+        for &number in later.meta.column_acls.keys() {
+            if old.has_column(number) {
+                let kept = self.still_held(earlier.column(number), later.column(number), &is_open);
+                meta.set_column_acl(number, kept);
+            }
+        }
+        let column_acls = meta.column_acls.clone();
         if acl != *later.acl() {
             let is_initial = old.meta().acl.is_none()
                 && owner == earlier.owner()
@@ -64,8 +58,42 @@ impl Keeper<'_> {
             self.note(oid, format!("{name} stays the owner"));
         }
         self.target.put(object);
-        self.note_revocations(earlier, &acl, owner, is_withheld);
+        self.note_revocations(earlier, None, &acl, owner, is_withheld);
+        for (number, column) in old.fields() {
+            let mut left = column_acls.get(&number).cloned().unwrap_or_default();
+            acl.entries().iter().for_each(|grant| left.grant(*grant));
+            let name = Some(column.name.as_str());
+            self.note_revocations(earlier.column(number), name, &left, owner, is_withheld);
+        }
         Ok(())
+    }
+
+    /// The list of `later`, without the privileges that their grantees lacked on `earlier`. A
+    /// grantee for which `is_open` is false keeps none.
+    fn still_held(
+        &self,
+        earlier: Secured<'_>,
+        later: Secured<'_>,
+        is_open: &dyn Fn(u32) -> bool,
+    ) -> Acl {
+        let mut acl = later.acl().into_owned();
+        let then = self.then.grants(earlier);
+        for grant in later.acl().entries() {
+            if grant.grantee == later.owner() {
+                continue;
+            }
+            let (mut privileges, mut options) = held(self.then, &then, grant.grantee);
+            if !is_open(grant.grantee) {
+                privileges = Privileges::NONE;
+                options = Privileges::NONE;
+            }
+            acl.revoke(Grant {
+                privileges: grant.privileges - privileges,
+                options: grant.options - options,
+                ..*grant
+            });
+        }
+        acl
     }
 
     /// False if the object returns from a schema that is closed to `role`.
@@ -81,7 +109,14 @@ impl Keeper<'_> {
         })
     }
 
-    fn note_revocations(&mut self, earlier: Secured<'_>, acl: &Acl, owner: u32, is_withheld: bool) {
+    fn note_revocations(
+        &mut self,
+        earlier: Secured<'_>,
+        column: Option<&str>,
+        acl: &Acl,
+        owner: u32,
+        is_withheld: bool,
+    ) {
         for grant in earlier.acl().with_owner(earlier.owner(), owner).entries() {
             let left = acl.entries().iter();
             let left = left.filter(|own| own.grantee == grant.grantee);
@@ -94,7 +129,11 @@ impl Keeper<'_> {
                 continue;
             }
             let role = role_name(self.latest, self.then, grant.grantee);
-            let mut change = format!("{role} does not get {} back", words.join(", "));
+            let mut privileges = words.join(", ");
+            if let Some(column) = column {
+                privileges += &format!(" on the column {column}");
+            }
+            let mut change = format!("{role} does not get {privileges} back");
             if is_withheld {
                 change += ", because the last privileges before the DROP are unknown";
             }

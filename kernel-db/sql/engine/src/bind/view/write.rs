@@ -11,7 +11,6 @@ use super::Resolved;
 use super::columns::aliases;
 use crate::bind::Binder;
 use crate::bind::assignments::refuse_default;
-use crate::bind::policies::with_select;
 use crate::bind::rows::{row_fields, row_fields_mut};
 use crate::bind::stored::{OutputNames, identifier, table_alias};
 use crate::bind::write::is_default;
@@ -39,6 +38,8 @@ struct Simple {
 /// The expressions of a statement that can read the view.
 #[derive(Default)]
 struct Parts<'s> {
+    /// The numbers of the view's columns that the statement writes.
+    written: Vec<u16>,
     values: Vec<&'s mut ast::Expr>,
     /// The subqueries that give several columns their values.
     rows: Vec<&'s mut Box<ast::Query>>,
@@ -104,7 +105,7 @@ impl Binder<'_> {
         // The rewritten statement is checked when it is bound.
         let simple = self.unchecked(|binder| binder.simple_view(view))?;
         let mut rewritten = statement.clone();
-        let (parts, privilege) = match &mut rewritten {
+        let (mut parts, privilege) = match &mut rewritten {
             Statement::Insert(insert) => {
                 let parts = self.unchecked(|binder| binder.retarget_insert(&simple, insert))?;
                 (parts, Privileges::INSERT)
@@ -113,8 +114,9 @@ impl Binder<'_> {
             Statement::Delete(delete) => (simple.retarget_delete(delete), Privileges::DELETE),
             _ => return Ok(None),
         };
-        let reads = self.unchecked(|binder| binder.substitute(&simple, view, alias, parts))?;
-        self.enter_written_view(view, with_select(privilege, reads))?;
+        let written = std::mem::take(&mut parts.written);
+        let read = self.unchecked(|binder| binder.substitute(&simple, view, alias, parts))?;
+        self.enter_written_view(view, privilege, written, read)?;
         self.check_subqueries(&simple, view)?;
         Ok(Some(rewritten))
     }
@@ -239,8 +241,9 @@ impl Binder<'_> {
                 .columns
                 .extend(names.map(|(name, _)| vec![identifier(name)].into()));
         }
+        let mut written = Vec::new();
         for column in &mut insert.columns[first..] {
-            view.rename_to_base(column)?;
+            written.push(view.rename_to_base(column)?);
         }
         insert.table = ast::TableObject::TableName(view.relation.clone());
         insert.table_alias = Some(ast::TableAliasWithoutColumns {
@@ -248,6 +251,7 @@ impl Binder<'_> {
             alias: identifier(&view.alias),
         });
         Ok(Parts {
+            written,
             returning: insert.returning.as_mut(),
             ..Parts::default()
         })
@@ -262,14 +266,14 @@ impl Binder<'_> {
     }
 
     /// Rewrites `parts`, in which the view is called `alias`, to read the view's relation. Returns
-    /// true if they read a column of the view.
+    /// the numbers of the view's columns that they read.
     fn substitute(
         &mut self,
         simple: &Simple,
         view: &View,
         alias: &str,
         parts: Parts<'_>,
-    ) -> Result<bool> {
+    ) -> Result<Vec<u16>> {
         let (schema, name) = (self.catalog.schema_name(&view.meta), &view.name);
         let mut probe = parse_query("SELECT 1 FROM t")?;
         let select = select_of(&mut probe)?;
@@ -302,7 +306,7 @@ impl Binder<'_> {
         let _ = walk::edit(&mut probe, &mut *resolved);
         let select = select_of(&mut probe)?;
         select.from.remove(0);
-        let reads = Substitution::run(select, alias, &simple.columns, &simple.base_columns)?;
+        let read = Substitution::run(select, alias, &simple.columns, &simple.base_columns)?;
 
         let mut rows = select.projection.split_off(parts.values.len());
         let returning = rows.split_off(parts.rows.len());
@@ -310,6 +314,14 @@ impl Binder<'_> {
             if let SelectItem::UnnamedExpr(ast::Expr::Exists { subquery, .. }) = item {
                 *query = subquery;
             }
+        }
+        // A star that is left would show the relation's columns, with the privileges of the view's owner.
+        if returning
+            .iter()
+            .any(|item| matches!(item, SelectItem::Wildcard(_)))
+        {
+            let what = "RETURNING * with ambiguous column names in a write to a view";
+            return Err(Error::unsupported(what).hint("list the columns"));
         }
         for (value, item) in parts.values.into_iter().zip(select.projection.drain(..)) {
             if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
@@ -334,7 +346,7 @@ impl Binder<'_> {
                 right: Box::new(right),
             });
         }
-        Ok(reads)
+        Ok(read)
     }
 }
 
@@ -358,7 +370,8 @@ fn composite_columns(view: &View) -> Vec<String> {
 
 impl Simple {
     /// Replaces the name of a column that is written by the name that it has in the relation.
-    fn rename_to_base(&self, column: &mut ObjectName) -> Result<()> {
+    /// Returns its number in the view.
+    fn rename_to_base(&self, column: &mut ObjectName) -> Result<u16> {
         let first = column.0.first().and_then(|part| part.as_ident()).map(ident);
         let fields = if first.is_some_and(|own| self.composites.contains(&own)) {
             column.0.split_off(1)
@@ -366,11 +379,11 @@ impl Simple {
             Vec::new()
         };
         let ((_, name), view) = (object_name(column)?, &self.name);
-        match self.columns.iter().find(|(own, _)| *own == name) {
-            Some((_, ast::Expr::CompoundIdentifier(parts))) => {
+        match (1..).zip(&self.columns).find(|(_, found)| found.0 == name) {
+            Some((number, (_, ast::Expr::CompoundIdentifier(parts)))) => {
                 *column = parts[parts.len() - 1..].to_vec().into();
                 column.0.extend(fields);
-                Ok(())
+                Ok(number)
             }
             Some(_) => {
                 let message = format!("cannot write to column \"{name}\" of view \"{view}\"");
@@ -388,6 +401,7 @@ impl Simple {
             &self.alias,
         );
         let mut values = Vec::new();
+        let mut written = Vec::new();
         let mut rows = Vec::new();
         for ast::Assignment { target, value } in &mut update.assignments {
             let is_list = matches!(target, ast::AssignmentTarget::Tuple(_));
@@ -396,7 +410,7 @@ impl Simple {
                 ast::AssignmentTarget::Tuple(names) => names.as_mut_slice(),
             };
             for name in names.iter_mut() {
-                self.rename_to_base(name)?;
+                written.push(self.rename_to_base(name)?);
             }
             if names.iter().any(|name| name.0.len() > 1) {
                 refuse_default(value, "a subfield")?;
@@ -422,6 +436,7 @@ impl Simple {
             | ast::UpdateTableFromKind::BeforeSet(list) => list,
         });
         Ok(Parts {
+            written,
             values,
             rows,
             from,
@@ -437,6 +452,7 @@ impl Simple {
             retarget(&mut target.relation, self.relation.clone(), &self.alias);
         }
         Parts {
+            written: Vec::new(),
             values: Vec::new(),
             rows: Vec::new(),
             from: delete.using.as_mut(),
@@ -455,27 +471,28 @@ struct Substitution<'a> {
     /// For each enclosing query and SELECT, whether it hides the alias.
     hidden: Vec<bool>,
     outputs: OutputNames,
-    has_replaced: bool,
+    /// The numbers of the columns that were replaced.
+    replaced: Vec<u16>,
 }
 
 impl<'a> Substitution<'a> {
-    /// Returns true if it has replaced a column.
+    /// Returns the numbers of the columns that it has replaced.
     fn run(
         select: &mut ast::Select,
         alias: &'a str,
         columns: &'a [(String, ast::Expr)],
         captured: &'a [String],
-    ) -> Result<bool> {
+    ) -> Result<Vec<u16>> {
         let mut substitution = Self {
             alias,
             columns,
             captured,
             hidden: Vec::new(),
             outputs: OutputNames::default(),
-            has_replaced: false,
+            replaced: Vec::new(),
         };
         match walk::edit(select, &mut substitution) {
-            ControlFlow::Continue(()) => Ok(substitution.has_replaced),
+            ControlFlow::Continue(()) => Ok(substitution.replaced),
             ControlFlow::Break(name) => {
                 let what = format!("the unqualified name \"{name}\" in a write to a view");
                 Err(Error::unsupported(what).hint("write to the view's table"))
@@ -519,9 +536,11 @@ impl VisitorMut for Substitution<'_> {
             ast::Expr::CompoundIdentifier(parts) if !self.hidden.contains(&true) => {
                 if let [table, column] = parts.as_slice()
                     && ident(table) == self.alias
-                    && let Some((_, new)) = self.columns.iter().find(|c| c.0 == ident(column))
+                    && let Some((number, (_, new))) =
+                        (1..).zip(self.columns).find(|(_, c)| c.0 == ident(column))
                 {
-                    (*expr, self.has_replaced) = (new.clone(), true);
+                    *expr = new.clone();
+                    self.replaced.push(number);
                 }
             }
             ast::Expr::Identifier(id)

@@ -103,6 +103,7 @@ impl Table {
         let number = self.number_of(position);
         let at = self.dropped_columns.partition_point(|n| *n < number);
         self.dropped_columns.insert(at, number);
+        self.meta.column_acls.remove(&number);
         self.list_fields();
         for field in &mut self.stored_fields {
             *field = field.filter(|own| *own != position);

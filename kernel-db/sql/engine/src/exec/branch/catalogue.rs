@@ -130,6 +130,12 @@ impl Base {
                 take_rights(&mut object, current, |text| {
                     with_names_of(&self.then, today, text)
                 });
+                // Columns that both sides have added may have the same number.
+                let mut lists = current.meta().column_acls.clone();
+                lists.retain(|number, _| {
+                    object.has_column(*number) && then.is_some_and(|old| old.has_column(*number))
+                });
+                object.meta_mut().column_acls = lists;
             }
             // Nobody can revoke a privilege on a dropped object, so only its owner keeps it.
             None if then.is_some() && lends_or_holds_rows(&object) => {
@@ -142,6 +148,7 @@ impl Base {
                     .filter(|grant| grant.grantee == owner);
                 kept.for_each(|grant| acl.grant(grant));
                 object.meta_mut().acl = Some(acl);
+                object.meta_mut().column_acls.clear();
             }
             _ => {}
         }
@@ -188,7 +195,9 @@ fn lends_or_holds_rows(object: &Object) -> bool {
 fn follows_trunk(object: &Object, is_in_base: bool, today: &Catalog) -> bool {
     match object {
         Object::Sequence(_) => is_in_base,
-        Object::View(view) => is_in_base && view.meta.acl.is_some(),
+        Object::View(view) => {
+            is_in_base && (view.meta.acl.is_some() || !view.meta.column_acls.is_empty())
+        }
         Object::Function(def) => {
             let mut users = today.dependents(def.meta.oid).filter_map(Object::as_table);
             is_in_base && def.options.security_definer

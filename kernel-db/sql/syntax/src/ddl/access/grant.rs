@@ -3,7 +3,9 @@
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
-use super::{DefaultPrivileges, GrantStatement, Membership, Objects, RoleSpec, Terms};
+use super::{
+    ColumnPrivilege, DefaultPrivileges, GrantStatement, Membership, Objects, RoleSpec, Terms,
+};
 use crate::ddl::namespace::Kind;
 use crate::ddl::namespace::parse::target;
 use crate::ddl::tokens::{Parsed, eat, expect, name};
@@ -42,11 +44,6 @@ pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
     }
     let only_admin = !is_grant && eat(p, "admin option for");
     let mut terms = privileges(p, is_grant)?;
-    if p.peek_token_ref().token == Token::LParen {
-        let error = Error::unsupported("a privilege on a column");
-        let hint = "grant the privilege on a view that has these columns";
-        return Ok(Some(refused(p, error.hint(hint))));
-    }
     if only_admin || !eat(p, "on") {
         return membership(p, terms, only_admin).map(Some);
     }
@@ -69,6 +66,10 @@ pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
         (kind, Objects::Named(targets))
     };
     grantees(p, &mut terms)?;
+    if kind != Kind::Table && !terms.on_columns.is_empty() {
+        let message = "column privileges are only valid for relations";
+        return Ok(Some(misplaced_columns(p, message)));
+    }
     Ok(Some(Ddl::Grant(GrantStatement {
         terms,
         kind,
@@ -86,16 +87,41 @@ fn plural_kind(p: &mut Parser<'_>, kinds: &[(&str, Kind)]) -> Parsed<Kind> {
 /// What follows GRANT or REVOKE. The words may also be the names of roles.
 fn privileges(p: &mut Parser<'_>, is_grant: bool) -> Parsed<Terms> {
     let grant_option = !is_grant && eat(p, "grant option for");
-    let words = match eat(p, "all privileges") || eat(p, "all") {
-        true => None,
-        false => Some(p.parse_comma_separated(name)?),
+    let listed = if eat(p, "all privileges") || eat(p, "all") {
+        vec![(None, column_list(p)?)]
+    } else {
+        p.parse_comma_separated(|p| Ok((Some(name(p)?), column_list(p)?)))?
     };
+    let mut words = Vec::new();
+    let mut on_columns = Vec::new();
+    for (word, columns) in listed {
+        if columns.is_empty() {
+            words.push(word);
+        } else {
+            on_columns.push(ColumnPrivilege { word, columns });
+        }
+    }
     Ok(Terms {
         is_grant,
-        words,
+        words: words.into_iter().collect(),
+        on_columns,
         grant_option,
         ..Terms::default()
     })
+}
+
+/// Empty if no list follows.
+fn column_list(p: &mut Parser<'_>) -> Parsed<Vec<String>> {
+    if !p.consume_token(&Token::LParen) {
+        return Ok(Vec::new());
+    }
+    let columns = p.parse_comma_separated(name)?;
+    p.expect_token(&Token::RParen)?;
+    Ok(columns)
+}
+
+fn misplaced_columns(p: &mut Parser<'_>, message: &str) -> Ddl {
+    refused(p, Error::new(sqlstate::INVALID_GRANT_OPERATION, message))
 }
 
 /// `TO` or `FROM`, and the roles.
@@ -122,6 +148,10 @@ fn membership(p: &mut Parser<'_>, terms: Terms, only_admin: bool) -> Parsed<Ddl>
         return p.expected("ON", p.peek_token());
     };
     let members = recipients(p, terms.is_grant)?;
+    if !terms.on_columns.is_empty() {
+        let message = "column names cannot be included in GRANT/REVOKE ROLE";
+        return Ok(misplaced_columns(p, message));
+    }
     let admin = only_admin || terms.is_grant && eat(p, "with admin option");
     // The grantor of a membership has no effect in PostgreSQL 15, and is not stored.
     if eat(p, "granted by") {
@@ -155,6 +185,10 @@ fn default_privileges(p: &mut Parser<'_>) -> Parsed<Ddl> {
     expect(p, "on")?;
     let kind = plural_kind(p, &KINDS[1..7])?;
     grantees(p, &mut terms)?;
+    if !terms.on_columns.is_empty() {
+        let message = "default privileges cannot be set for columns";
+        return Ok(misplaced_columns(p, message));
+    }
     Ok(Ddl::DefaultPrivileges(DefaultPrivileges {
         roles,
         schemas,

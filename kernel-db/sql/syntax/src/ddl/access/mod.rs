@@ -127,12 +127,21 @@ pub enum Objects {
     InSchemas(Vec<String>),
 }
 
+/// A privilege with a list of columns.
+#[derive(Debug)]
+pub struct ColumnPrivilege {
+    /// None means ALL.
+    pub word: Option<String>,
+    pub columns: Vec<String>,
+}
+
 /// What a statement grants or revokes, and to whom.
 #[derive(Debug, Default)]
 pub struct Terms {
     pub is_grant: bool,
-    /// None means ALL.
+    /// The privileges on whole objects. None means ALL.
     pub words: Option<Vec<String>>,
+    pub on_columns: Vec<ColumnPrivilege>,
     pub grantees: Vec<RoleSpec>,
     /// WITH GRANT OPTION, or GRANT OPTION FOR.
     pub grant_option: bool,

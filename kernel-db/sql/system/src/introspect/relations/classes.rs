@@ -102,6 +102,10 @@ pub(super) fn attributes(rows: &mut Rows<'_>, catalog: &Catalog) {
     for class in Class::all(catalog) {
         for (number, column) in class.columns() {
             attribute(rows, class.oid, number, column);
+            let secured = class.secured().map(|relation| relation.column(number));
+            if let Some(items) = acl_of(catalog, secured) {
+                set!(rows; attacl = items);
+            }
         }
         match class.relation {
             Relation::Table(table) => {

@@ -18,7 +18,7 @@ use super::Source;
 use super::types::internal_name;
 use kernel_sql_engine::catalog::{
     ArgMode, Catalog, ColumnDef, Deferral, FunctionDef, Identity, Object, PG_CATALOG, Relation,
-    Sequence, Table, TriggerEvent,
+    Secured, Sequence, Table, TriggerEvent,
 };
 use kernel_sql_engine::functions::Volatility;
 use kernel_sql_syntax::parser::parse_expression;
@@ -30,16 +30,20 @@ pub(super) fn source(name: &str) -> Option<Source> {
         "attributes" => attributes,
         "check_constraints" => check_constraints,
         "column_column_usage" => column_column_usage,
+        "column_privileges" => super::grants::column_privileges,
         "columns" => columns,
         "constraint_column_usage" => constraint_column_usage,
         "domains" => domains,
         "key_column_usage" => key_column_usage,
         "parameters" => parameters,
         "referential_constraints" => referential_constraints,
+        "role_column_grants" => super::grants::role_column_grants,
+        "role_table_grants" => super::grants::role_table_grants,
         "routines" => routines,
         "schemata" => schemata,
         "sequences" => sequences,
         "table_constraints" => table_constraints,
+        "table_privileges" => super::grants::table_privileges,
         "tables" => tables,
         "triggers" => super::triggers::information,
         "views" => views,
@@ -60,7 +64,14 @@ fn listed(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
     Class::all(catalog)
         .filter(|class| matches!(class.kind(), "r" | "v"))
         .filter(move |class| !class.is_temporary() || own == Some(class.schema))
-        .filter(|class| is_accessible(catalog, class.secured()))
+        .filter(|class| {
+            let mut columns = class
+                .secured()
+                .into_iter()
+                .flat_map(Secured::granted_columns);
+            is_accessible(catalog, class.secured())
+                || columns.any(|column| is_accessible(catalog, Some(column)))
+        })
 }
 
 fn schemata(rows: &mut Rows<'_>, catalog: &Catalog) {
@@ -149,6 +160,10 @@ fn attributes(rows: &mut Rows<'_>, catalog: &Catalog) {
 fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
     for class in listed(catalog) {
         for (number, column) in class.columns() {
+            let secured = class.secured().map(|relation| relation.column(number));
+            if !is_accessible(catalog, secured) {
+                continue;
+            }
             row!(rows;
                 column_name = &column.name,
                 ordinal_position = number,

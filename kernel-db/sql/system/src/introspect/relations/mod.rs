@@ -8,6 +8,7 @@ mod database_counts;
 mod databases;
 mod dependencies;
 pub(super) mod extensions;
+mod grants;
 mod information;
 mod kernel;
 mod private;

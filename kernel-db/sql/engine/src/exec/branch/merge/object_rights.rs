@@ -120,28 +120,35 @@ impl ObjectRights<'_> {
         let rights = |object: &Object| (object.meta().owner, object.meta().acl.clone());
         let is_referenced =
             table.is_some_and(|table| table.foreign_keys.iter().any(|key| key.parent == cause));
-        rights(old) == rights(new) && !is_referenced
+        let has_same_list = |(number, _): (u16, _)| {
+            old.meta().column_acls.get(&number) == new.meta().column_acls.get(&number)
+        };
+        rights(old) == rights(new) && new.fields().into_iter().all(has_same_list) && !is_referenced
     }
 
     /// The rights on the object's new schema, and on the tables to which its new keys refer.
     fn require_uses(&self, old: Option<&Object>, new: &Object) -> Result<()> {
-        let require = |oid, privileges| {
+        let require = |oid, privilege, columns: &[u16]| {
             let secured = self.merged.object(oid).and_then(Object::secured);
             secured.map_or(Ok(()), |secured| {
-                self.rights_at(new)
-                    .require_of(self.role, secured, privileges)
+                self.rights_at(new).require_on_columns(
+                    self.role,
+                    secured,
+                    privilege,
+                    columns.iter().copied(),
+                )
             })
         };
         if old.map(|old| old.meta().parent) != Some(new.meta().parent) {
-            require(new.meta().parent, Privileges::CREATE)?;
+            require(new.meta().parent, Privileges::CREATE, &[])?;
         }
         let keys = |object: Option<&Object>| {
             let keys = object.and_then(Object::as_table).into_iter();
             let keys = keys.flat_map(|table| &table.foreign_keys);
-            BTreeSet::from_iter(keys.map(|key| (key.id, key.parent)))
+            BTreeSet::from_iter(keys.map(|key| (key.id, key.parent, key.parent_columns.clone())))
         };
-        for (_, parent) in &keys(Some(new)) - &keys(old) {
-            require(parent, Privileges::REFERENCES)?;
+        for (_, parent, columns) in &keys(Some(new)) - &keys(old) {
+            require(parent, Privileges::REFERENCES, &columns)?;
         }
         Ok(())
     }

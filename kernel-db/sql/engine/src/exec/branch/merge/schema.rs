@@ -299,7 +299,7 @@ impl Merge {
                 .filter_map(|oid| Some(then.object(*oid)?.meta().parent)),
         );
         let gone_role = |oid: &u32| self.trunk.role_by_oid(*oid).is_none();
-        let grants = meta.acl.iter().flat_map(|acl| acl.entries());
+        let grants = meta.all_grants();
         let policies = object
             .as_table()
             .into_iter()

@@ -285,7 +285,8 @@ impl Merge {
         let are_rights_old =
             role == writer.role && !writes.is_blind && self.are_rights_old(table, role);
         let checked = (Writer { role, ..writer }, writes.earlier);
-        let mut row_rules = bind::merged_rules(&catalog, table, checked, are_rights_old)?;
+        let mut row_rules =
+            bind::merged_rules(&catalog, table, checked, are_rights_old, self.role)?;
         if is_redefined {
             row_rules.parents.retain(|link| !link.key.not_valid);
         }
