@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{self, Bool, Int8, Json, Jsonb};
-use kernel_sql_types::cast::{CastContext, Session, cast_in};
+use kernel_sql_types::cast::{CastContext, Session, cast_in, fit, read_with_fields};
 use kernel_sql_types::json::scan::{self, Kind};
 use kernel_sql_types::record::Record;
 use kernel_sql_types::{Value, array};
@@ -67,9 +67,12 @@ pub fn with_field(of: DataType, field: DataType) -> Function {
     })
 }
 
+/// The name of [`populate_each`] in a plan.
+pub const POPULATE_EACH: &str = "populate each";
+
 /// The rows of `json_populate_recordset`, as an array.
 pub fn populate_each(of: DataType, json: DataType) -> Function {
-    let function = internal("populate each", &[of, json], of.array_of(), |args, ctx| {
+    let function = internal(POPULATE_EACH, &[of, json], of.array_of(), |args, ctx| {
         if args[1].is_null() {
             return Ok(Value::Null);
         }
@@ -126,15 +129,14 @@ fn filled(base: &Value, object: &str, of: DataType, session: Session<'_>) -> Res
         let Some(json) = members.get(&*base.name(index)) else {
             continue;
         };
-        let to = match (&composite, base.row_type()) {
-            // `Composite::of` reads an interval with its fields.
-            (Some(composite), _) => composite.types.get(index).map(|field| match field {
-                (DataType::Interval, Some(_)) => DataType::Text,
-                (other, _) => *other,
-            }),
-            (_, described) => described.map(|own| own.fields[index].data_type),
+        let declared = match (&composite, base.row_type()) {
+            (Some(composite), _) => composite.types.get(index).copied(),
+            (_, described) => described
+                .and_then(|row_type| row_type.fields.get(index))
+                .map(|field| (field.data_type, field.modifier)),
         };
-        *value = from_json(json, value, to.unwrap_or(value.data_type()), session)?;
+        let (to, modifier) = declared.unwrap_or((value.data_type(), None));
+        *value = field_from_json(json, value, to, modifier, session)?;
     }
     match composite {
         Some(composite) => composite.of(&values, session),
@@ -143,7 +145,29 @@ fn filled(base: &Value, object: &str, of: DataType, session: Session<'_>) -> Res
 }
 
 /// A JSON value as a value of a column. An object fills the fields of `base`.
-pub fn from_json(json: &str, base: &Value, to: DataType, session: Session<'_>) -> Result<Value> {
+pub fn field_from_json(
+    json: &str,
+    base: &Value,
+    to: DataType,
+    modifier: Option<u32>,
+    session: Session<'_>,
+) -> Result<Value> {
+    let Some(modifier) = modifier else {
+        return from_json(json, base, to, session);
+    };
+    let value = if to == DataType::Interval {
+        let text = from_json(json, base, DataType::Text, session)?;
+        let interval = text
+            .as_str()
+            .and_then(|text| read_with_fields(text, to, Some(modifier)));
+        interval.unwrap_or(Ok(Value::Null))?
+    } else {
+        from_json(json, base, to, session)?
+    };
+    fit(value, modifier, CastContext::Assignment)
+}
+
+fn from_json(json: &str, base: &Value, to: DataType, session: Session<'_>) -> Result<Value> {
     let text = match (Kind::of(json), to.element()) {
         (Kind::Null, _) => None,
         _ if matches!(to, Json | Jsonb) => Some(json.into()),

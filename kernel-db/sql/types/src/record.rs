@@ -16,6 +16,8 @@ pub struct Field {
     pub number: u16,
     /// In a composite type it is the declared type, which may be a domain.
     pub data_type: DataType,
+    /// Only the description of a `record` has it. That of a composite type is in the catalogue.
+    pub modifier: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +28,7 @@ pub enum RowKind {
     Composite(u32),
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowType {
     pub kind: RowKind,
     pub fields: Vec<Field>,
@@ -55,6 +57,7 @@ impl Record {
                 name,
                 number: 0,
                 data_type,
+                modifier: None,
             })
             .collect();
         Self::new(
@@ -64,6 +67,16 @@ impl Record {
                 fields,
             }),
         )
+    }
+
+    /// Gives the described fields their type modifiers.
+    pub fn with_modifiers(mut self, modifiers: impl IntoIterator<Item = Option<u32>>) -> Self {
+        if let Some(row_type) = &mut self.row_type {
+            for (field, modifier) in Arc::make_mut(row_type).fields.iter_mut().zip(modifiers) {
+                field.modifier = modifier;
+            }
+        }
+        self
     }
 
     pub fn named_like(&self, other: &Self) -> Self {

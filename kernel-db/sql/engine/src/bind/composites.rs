@@ -9,13 +9,15 @@ use kernel_base::error::{Error, Result};
 use sqlparser::ast;
 
 use super::coerce::{cast_expr, with_fields};
-use super::rows::field_of;
+use super::record_fields::table_of;
+use super::rows::{field_of, with_names};
 use super::{Binder, Typed};
 use crate::cast::{CastContext, Names};
 use crate::catalog::ColumnDef;
 use crate::functions::set::Columns;
-use crate::functions::{does_not_exist, records, stable_cast, unnest_fields};
-use crate::plan::{Expr, RowsCall, RowsFunction};
+use crate::functions::{NAMED_RECORD, does_not_exist, records, stable_cast, unnest_fields};
+use crate::plan::{Declaration, Expr, RowsCall, RowsFunction};
+use crate::record::Record;
 use crate::{DataType, Value};
 
 impl Binder<'_> {
@@ -36,10 +38,18 @@ impl Binder<'_> {
         to: DataType,
         context: CastContext,
     ) -> Result<Expr> {
+        let is_converted = context == CastContext::Explicit && table_of(&value.expr) != to.user_id();
         let made = match value.expr {
             unknown if value.data_type == DataType::Unknown => self.adopt(unknown, to)?,
             Expr::Row(items) => {
                 Expr::call(stable_cast(to), vec![self.fitted_row(items, to, context)?])
+            }
+            // The cast of a whole row cuts its strings, as that of a row constructor does.
+            Expr::Function { function, mut args } if function.name == NAMED_RECORD && is_converted => {
+                if let Expr::Row(items) = &mut args[0] {
+                    args[0] = self.fitted_row(std::mem::take(items), to, context)?;
+                }
+                Expr::call(stable_cast(to), vec![Expr::Function { function, args }])
             }
             other => Expr::call(stable_cast(to), vec![other]),
         };
@@ -138,11 +148,14 @@ impl Binder<'_> {
     /// In FROM, a function that returns a composite type has the type's fields as its columns.
     /// Returns true for such a call.
     pub(super) fn spread_call(&self, call: &mut RowsCall) -> Result<bool> {
+        let is_unnested = call.name == "unnest" || call.name.ends_with("_populate_recordset");
         let (of, columns) = match call.columns[..] {
             [(_, of @ DataType::Composite(_))] if !call.has_row_type() => {
+                let fields = self.catalog.fields(of)?.into_iter();
+                call.declarations = fields.map(|(_, field)| Declaration::of(field)).collect();
                 (of, Some(self.columns_of(of)?))
             }
-            [(_, of @ DataType::Record)] if call.name == "unnest" => (
+            [(_, of @ DataType::Record)] if is_unnested => (
                 of,
                 call.args.first().and_then(|own| self.traced_fields(own)),
             ),
@@ -158,6 +171,17 @@ impl Binder<'_> {
         Ok(true)
     }
 
+    /// Describes the record that a stored function returns, with the modifiers of its fields.
+    fn with_result_fields(&self, row: Typed) -> Result<Typed> {
+        let (Expr::Routine(call), DataType::Record) = (&row.expr, row.data_type) else {
+            return Ok(row);
+        };
+        let fields = call.def.result_fields(self.catalog)?;
+        let described = Record::describing(call.def.result_columns(), None)
+            .with_modifiers(fields.iter().map(|field| field.max_len));
+        Ok(with_names(row.expr, described, false))
+    }
+
     /// `json_populate_record`, `json_populate_recordset`, and the same for `jsonb`.
     pub(super) fn populate(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         let types = Vec::from_iter(args.iter().map(|arg| arg.data_type));
@@ -170,9 +194,11 @@ impl Binder<'_> {
                 format!("first argument of {name} must be a row type"),
             ));
         }
+        let declared = self.declared_type(&base);
+        let base = self.with_result_fields(base)?;
         if !name.ends_with("set") {
             let filled = self.builtin(name, vec![base, json])?;
-            return Ok(Typed::new(self.in_domain(filled.expr, of)?, of));
+            return Ok(Typed::new(self.in_domain(filled.expr, declared)?, of));
         }
         let input = if name.starts_with("jsonb") {
             DataType::Jsonb
@@ -184,7 +210,7 @@ impl Binder<'_> {
             .ok_or_else(missing)?;
         let all = self.in_domain(
             Expr::call(records::populate_each(of, input), vec![base.expr, json]),
-            of.array_of(),
+            declared.array_of(),
         )?;
         let rows = self.built_in_rows("unnest", vec![Typed::new(all, of.array_of())])?;
         self.set_call(RowsCall {

@@ -122,13 +122,7 @@ impl Binder<'_> {
         let of_column = |depth: usize, place: usize| {
             let tables = &self.scopes.iter().rev().nth(depth)?.tables;
             tables.iter().find_map(|table| {
-                Some(
-                    table
-                        .domains
-                        .iter()
-                        .find(|(at, _)| table.offset + at == place)?
-                        .1,
-                )
+                table.declarations.get(place.checked_sub(table.offset)?)?.domain
             })
         };
         let declared = match &value.expr {

@@ -165,7 +165,7 @@ impl Binder<'_> {
                 Source::Table { table, .. } => Some(table.meta.oid),
                 _ => None,
             },
-            domains: crate::plan::domains_of(&step, &factor.columns),
+            declarations: crate::plan::declarations_of(&step, &factor.columns),
             alias: factor.alias,
             columns: factor.columns,
             visible: factor.visible,
@@ -486,12 +486,7 @@ impl Binder<'_> {
     pub(super) fn target_scope(table: &Table, alias: String, offset: usize) -> ScopeTable {
         ScopeTable {
             table: Some(table.meta.oid),
-            domains: table
-                .columns
-                .iter()
-                .enumerate()
-                .filter_map(|(at, own)| Some((at, own.domain?)))
-                .collect(),
+            declarations: table.columns.iter().map(crate::plan::Declaration::of).collect(),
             alias,
             columns: table
                 .columns

@@ -8,6 +8,7 @@ use super::{Binder, Typed};
 use crate::DataType;
 use crate::Value;
 use crate::functions::NAMED_RECORD;
+use crate::functions::records::POPULATE_EACH;
 use crate::functions::set::Columns;
 use crate::plan::{Expr, Query, QueryBody, Source, Step};
 use crate::record::{RowKind, RowType};
@@ -104,9 +105,10 @@ fn of_routine(expr: &Expr) -> Option<Columns> {
         Expr::Routine(call) if call.def.returns.data_type == DataType::Record => {
             Some(call.def.result_columns())
         }
-        Expr::Function { function, args } if function.name.ends_with("_populate_record") => {
+        Expr::Function { function, args } if function.name.ends_with("_populate_record") || function.name == POPULATE_EACH => {
             of_routine(&args[0])
         }
+        Expr::Domain(checked) => of_routine(&checked.value),
         Expr::Subquery { query, .. } => of_query(query, 0),
         Expr::Function { .. } => Some(
             description(expr)?

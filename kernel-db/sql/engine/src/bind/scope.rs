@@ -47,8 +47,8 @@ pub struct ScopeTable {
     pub offset: usize,
     /// The id of the stored table, if it is one.
     pub table: Option<u32>,
-    /// The positions and the declared types of the columns that have a domain.
-    pub domains: Vec<(usize, DataType)>,
+    /// One for each column.
+    pub declarations: Vec<crate::plan::Declaration>,
 }
 
 impl ScopeTable {
@@ -362,7 +362,7 @@ impl Binder<'_> {
                 .collect();
             with_names(
                 Expr::Row(fields.collect()),
-                Record::describing(columns, table.table),
+                Record::describing(columns, table.table).with_modifiers(table.declarations.iter().map(|declared| declared.modifier)),
                 is_joined,
             )
         }))

@@ -38,7 +38,8 @@ impl Binder<'_> {
                         columns: function.columns.clone(),
                         function: RowsFunction::BuiltIn(Arc::new(function)),
                         args,
-                        as_record: false,
+                        declarations: Vec::new(),
+as_record: false,
                     })
                 }
             },
@@ -77,7 +78,8 @@ impl Binder<'_> {
             function: RowsFunction::Series(Box::new(add.expr)),
             args,
             columns: vec![(name.to_string(), data_type)],
-            as_record: false,
+            declarations: Vec::new(),
+as_record: false,
         }))
     }
 

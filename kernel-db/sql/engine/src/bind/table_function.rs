@@ -10,7 +10,7 @@ use super::from::Factor;
 use crate::DataType;
 use crate::catalog::ColumnDef;
 use crate::functions::set::Columns;
-use crate::plan::{Expr, RowsCall, RowsFunction, Source};
+use crate::plan::{Declaration, Expr, RowsCall, RowsFunction, Source};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::{alias_name, is_rows_from};
 use kernel_sql_syntax::{ident, object_name};
@@ -26,12 +26,23 @@ impl Binder<'_> {
         let mut calls = self.calls_in_from(name, args)?;
         let mut is_row = false;
         for call in &mut calls {
+            if let (RowsFunction::Expression, [Expr::Routine(routine)]) = (&call.function, &call.args[..]) {
+                let fields = routine.def.result_fields(self.catalog)?;
+                call.declarations = fields.iter().map(Declaration::of).collect();
+            }
             is_row |= self.spread_call(call)? || call.has_row_type();
         }
         let definitions = alias.map_or(&[][..], |alias| &alias.columns);
         if definitions.iter().any(|column| column.data_type.is_some()) {
             let columns = self.column_definitions(definitions)?;
             define_columns(&mut calls, &columns, ordinality)?;
+        }
+        for call in calls.iter_mut().filter(|call| call.columns.is_empty()) {
+            let fields = call.args.first().and_then(|row| self.traced_fields(row));
+            if let (RowsFunction::Expression, Some(fields)) = (&call.function, fields) {
+                call.columns = fields;
+                is_row = true;
+            }
         }
         if calls.iter().any(|call| call.columns.is_empty()) {
             let message = "a column definition list is required for functions returning \"record\"";
@@ -156,6 +167,7 @@ pub(super) fn expression_call(name: &str, expr: Expr, data_type: DataType) -> Ro
         function: RowsFunction::Expression,
         args: vec![expr],
         columns,
+        declarations: Vec::new(),
         as_record: false,
     }
 }
@@ -172,6 +184,7 @@ fn define_columns(calls: &mut [RowsCall], defined: &[ColumnDef], ordinality: boo
                 let modifiers = defined.iter().map(|def| def.max_len.map(i64::from).into());
                 let modifiers = crate::array::value(DataType::Int8, modifiers.collect())?;
                 call.args.push(Expr::Const(modifiers));
+                call.declarations = defined.iter().map(Declaration::of).collect();
             }
             call.columns = columns;
             return Ok(());

@@ -19,6 +19,7 @@ impl Names for Catalog {
             name: own.name.clone(),
             number,
             data_type: own.declared_type(),
+            modifier: None,
         });
         let row_type = Arc::new(RowType {
             kind: RowKind::Composite(id),

@@ -142,6 +142,16 @@ impl Catalog {
         })
     }
 
+    /// A column without a name, for an argument or a result. Only a domain gives it a modifier.
+    pub fn value_of_type(&self, declared: DataType) -> ColumnDef {
+        let domain = self.domain_of(declared.scalar());
+        ColumnDef {
+            max_len: domain.and_then(|def| def.value.max_len),
+            domain: domain.map(|_| declared),
+            ..ColumnDef::new("", self.base_type(declared))
+        }
+    }
+
     /// The type of the values of a declared type.
     pub fn base_type(&self, declared: DataType) -> DataType {
         match self.domain_of(declared.scalar()) {

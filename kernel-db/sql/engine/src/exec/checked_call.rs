@@ -1,4 +1,6 @@
-//! Compiles a function, with the checks of the domains and composite types in its signature.
+//! Compiles a function, with the checks of the domains and the modifiers in its signature.
+//!
+//! As in PostgreSQL, only a domain or the field of a row type has a modifier there.
 
 use std::sync::Arc;
 
@@ -7,18 +9,27 @@ use kernel_base::error::Result;
 use super::ExecCtx;
 use crate::bind::domain_check;
 use crate::cast::{CastContext, cast_in, fit};
-use crate::catalog::{ArgMode, Catalog, FunctionDef, Language, Procedure, Returned};
-use crate::plan::DomainCheck;
+use crate::catalog::{Catalog, ColumnDef, FunctionDef, Language, Procedure, Returned};
+use crate::plan::{DomainCheck, Origin};
+use crate::prepare::Prepared;
 use crate::record::Record;
 use crate::{DataType, Value};
 
-/// A declared type that is a domain or a composite type.
+/// A declared type that is a domain or a composite type, or that has a modifier.
 #[derive(Debug)]
 struct Declared {
     base: DataType,
+    domain: Option<DataType>,
     modifier: Option<u32>,
     check: DomainCheck,
-    /// An outer join may have put NULL into this column of a result.
+}
+
+/// What the declaration of a function requires of its result.
+#[derive(Debug, Default)]
+pub(super) struct Outputs {
+    columns: Vec<Option<Declared>>,
+    is_row: bool,
+    /// A NULL may have its domain without a check: from an outer join, or as an unassigned argument.
     allows_null: bool,
 }
 
@@ -26,9 +37,7 @@ struct Declared {
 struct Checked {
     inner: Arc<dyn Procedure>,
     inputs: Vec<Option<Declared>>,
-    /// One for each column of the result.
-    outputs: Vec<Option<Declared>>,
-    is_row: bool,
+    outputs: Outputs,
     calls_functions: bool,
 }
 
@@ -40,122 +49,136 @@ pub(crate) fn compile_function(
         let what = "a polymorphic function without the types of a call";
         return Err(kernel_base::error::Error::unsupported(what));
     }
-    let inner = match (&def.options.aggregate, def.language) {
-        (Some(aggregate), _) => return super::user_aggregate::compile(catalog, def, aggregate),
-        (None, Language::Plpgsql) => crate::plpgsql::compile(catalog, def)?,
-        (None, Language::Sql) => super::routine::compile_sql_function(catalog, def)?,
+    if let Some(aggregate) = &def.options.aggregate {
+        return super::user_aggregate::compile(catalog, def, aggregate);
+    }
+    let has_rows = def.returns.set || !def.returns.columns.is_empty();
+    let mut outputs = Outputs {
+        columns: Declared::all(catalog, &def.result_fields(catalog)?)?,
+        is_row: def.returns.data_type == DataType::Record,
+        allows_null: has_rows && def.language == Language::Plpgsql,
     };
-    let outs = def.args.iter().filter(|arg| arg.mode != ArgMode::In);
-    let outputs = match def.returns.declared_type() {
-        row if def.has_row_type() && row.is_composite() => catalog
-            .fields(row)?
-            .iter()
-            .map(|(_, own)| own.declared_type())
-            .collect(),
-        only if def.returns.columns.is_empty() => vec![only],
-        _ => outs.map(|arg| arg.declared_type()).collect(),
+    let domains = def.inputs().map(|arg| arg.domain.unwrap_or(DataType::Unknown));
+    let inputs = Vec::from_iter(domains.map(|domain| catalog.value_of_type(domain)));
+    let inputs = Declared::all(catalog, &inputs)?;
+    let calls_functions = inputs
+        .iter()
+        .chain(&outputs.columns)
+        .flatten()
+        .any(|declared| declared.check.calls_functions());
+    let inner = match def.language {
+        Language::Plpgsql => crate::plpgsql::compile(catalog, def)?,
+        // It checks its own result, because only it can tell a row with NULL from no row.
+        Language::Sql => {
+            super::routine::compile_sql_function(catalog, def, std::mem::take(&mut outputs))?
+        }
     };
-    let outputs = Declared::all(
-        catalog,
-        outputs,
-        def.returns.set || !def.returns.columns.is_empty(),
-    )?;
-    let inputs = Declared::all(
-        catalog,
-        def.inputs()
-            .map(|arg| arg.domain.unwrap_or(DataType::Unknown))
-            .collect(),
-        false,
-    )?;
-    let all = || inputs.iter().chain(&outputs).flatten();
-    if all().next().is_none() {
+    if !calls_functions && outputs.is_empty() && inputs.iter().all(Option::is_none) {
         return Ok(inner);
     }
-    let calls_functions = all().any(|own| own.check.calls_functions());
     Ok(Arc::new(Checked {
         inner,
         inputs,
         outputs,
-        is_row: def.returns.data_type == DataType::Record,
         calls_functions,
     }))
 }
 
 impl Declared {
-    fn all(
-        catalog: &Arc<Catalog>,
-        types: Vec<DataType>,
-        allows_null: bool,
-    ) -> Result<Vec<Option<Self>>> {
-        let one = |declared: DataType| {
-            if !matches!(
-                declared.scalar(),
-                DataType::Domain(_) | DataType::Composite(_)
-            ) {
+    fn all(catalog: &Arc<Catalog>, fields: &[ColumnDef]) -> Result<Vec<Option<Self>>> {
+        let one = |field: &ColumnDef| {
+            let is_composite = field.data_type.scalar().is_composite();
+            if field.domain.is_none() && field.max_len.is_none() && !is_composite {
                 return Ok(None);
             }
-            let modifier = catalog
-                .domain_of(declared.scalar())
-                .and_then(|def| def.value.max_len);
             Ok(Some(Self {
-                base: catalog.base_type(declared),
-                modifier,
-                check: domain_check(catalog, declared)?,
-                allows_null,
+                base: field.data_type,
+                domain: field.domain,
+                modifier: field.max_len,
+                check: domain_check(catalog, field.declared_type())?,
             }))
         };
-        types.into_iter().map(one).collect()
+        fields.iter().map(one).collect()
+    }
+
+    /// True if a column of the base type with this origin has the declared type.
+    fn is_type_of(&self, origin: Origin) -> bool {
+        origin.domain == self.domain
+            && (self.domain.is_some() || self.base.modifier_of(origin.type_modifier) == self.modifier)
     }
 }
 
-fn conform(values: &mut [Value], types: &[Option<Declared>], ctx: &mut ExecCtx<'_>) -> Result<()> {
+fn conform(
+    values: &mut [Value],
+    types: &[Option<Declared>],
+    allows_null: bool,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
     for (value, to) in values.iter_mut().zip(types) {
-        let Some(to) = to
-            .as_ref()
-            .filter(|own| !own.allows_null || !value.is_null())
-        else {
+        let Some(to) = to.as_ref().filter(|_| !allows_null || !value.is_null()) else {
             continue;
         };
-        *value = cast_in(
-            value,
-            to.base,
-            CastContext::Assignment,
-            Some(ctx.functions().session()),
-        )?;
-        if let Some(modifier) = to.modifier {
-            *value = fit(value.clone(), modifier, CastContext::Assignment)?;
-        }
+        let session = Some(ctx.functions().session());
+        let made = cast_in(value, to.base, CastContext::Assignment, session)?;
+        *value = match to.modifier {
+            Some(modifier) => fit(made, modifier, CastContext::Assignment)?,
+            None => made,
+        };
         to.check.run(value, ctx)?;
     }
     Ok(())
 }
 
-impl Checked {
+impl Outputs {
+    pub(super) fn is_empty(&self) -> bool {
+        self.columns.iter().all(Option::is_none)
+    }
+
+    /// Drops the checks of the columns that `statement` returns with their declared type.
+    pub(super) fn trust(&mut self, statement: &Prepared) {
+        if statement.columns.len() != self.columns.len() {
+            // It returns whole rows.
+            self.allows_null = true;
+            return;
+        }
+        let found = statement.columns.iter().zip(statement.origins());
+        for (declared, (column, origin)) in self.columns.iter_mut().zip(found) {
+            let has_type = |declared: &Declared| {
+                column.data_type == declared.base
+                    && origin.is_some_and(|origin| declared.is_type_of(origin))
+            };
+            if declared.as_ref().is_some_and(has_type) {
+                *declared = None;
+            }
+        }
+    }
+
     /// A row of the result is its columns, or one record of them.
-    fn conform_row(&self, row: &mut [Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let is_column = |of| matches!(&self.outputs[..], [Some(only)] if only.base == of);
+    pub(super) fn conform_row(&self, row: &mut [Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let is_column = |of| matches!(&self.columns[..], [Some(only)] if only.base == of);
         match row {
+            _ if self.is_empty() => Ok(()),
             [Value::Null] if self.is_row => Ok(()),
             [Value::Record(record)] if self.is_row && !is_column(record.data_type()) => {
                 let mut fields = record.to_vec();
-                conform(&mut fields, &self.outputs, ctx)?;
+                conform(&mut fields, &self.columns, self.allows_null, ctx)?;
                 *record = Record::from(fields).named_like(record);
                 Ok(())
             }
-            _ => conform(row, &self.outputs, ctx),
+            _ => conform(row, &self.columns, self.allows_null, ctx),
         }
     }
 }
 
 impl Procedure for Checked {
     fn call(&self, ctx: &mut ExecCtx<'_>, mut args: Vec<Value>) -> Result<Returned> {
-        conform(&mut args, &self.inputs, ctx)?;
+        conform(&mut args, &self.inputs, false, ctx)?;
         let mut returned = self.inner.call(ctx, args)?;
         match &mut returned {
-            Returned::One(value) => self.conform_row(std::slice::from_mut(value), ctx)?,
+            Returned::One(value) => self.outputs.conform_row(std::slice::from_mut(value), ctx)?,
             Returned::Set(parts) => {
                 for part in parts {
-                    (0..part.len()).try_for_each(|n| self.conform_row(part.row(n), ctx))?;
+                    (0..part.len()).try_for_each(|n| self.outputs.conform_row(part.row(n), ctx))?;
                 }
             }
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::ExecCtx;
 use super::arena::Pooled;
+use super::checked_call::Outputs;
 use super::compiled::{Rows, take};
 use super::eval::within;
 use super::replay::{Site, traced};
@@ -27,6 +28,7 @@ struct SqlFunction {
     returns: Vec<DataType>,
     /// The last statement may return values of other types.
     casts: bool,
+    outputs: Outputs,
     set: bool,
     /// The result is a record even if it has one column.
     is_row: bool,
@@ -40,6 +42,7 @@ struct SqlFunction {
 pub(super) fn compile_sql_function(
     catalog: &Arc<Catalog>,
     def: &FunctionDef,
+    mut outputs: Outputs,
 ) -> Result<Arc<dyn Procedure>> {
     let scope = ParamScope::of_arguments(def);
     let mut statements = Vec::new();
@@ -68,8 +71,14 @@ pub(super) fn compile_sql_function(
     let is_dynamic = statements.iter().any(Prepared::is_dynamic);
     let columns = statements.last().map_or(&[][..], |last| &last.columns);
     let differs = |(column, to): (&Column, &DataType)| column.data_type != *to || to.is_row();
+    let is_scalar = !def.returns.set && def.returns.columns.is_empty();
+    let may_inline = is_scalar && outputs.is_empty();
+    if let Some(last) = statements.last().filter(|_| !is_dynamic) {
+        outputs.trust(last);
+    }
     Ok(Arc::new(SqlFunction {
-        casts: is_dynamic || columns.iter().zip(&returns).any(differs),
+        casts: is_dynamic || !outputs.is_empty() || columns.iter().zip(&returns).any(differs),
+        outputs,
         sites: parsed
             .iter()
             .filter(|_| catalog.traces)
@@ -81,9 +90,7 @@ pub(super) fn compile_sql_function(
         set: def.returns.set,
         is_row,
         expression: match (&statements[..], &returns[..]) {
-            ([statement], [_]) if !def.returns.set && def.returns.columns.is_empty() => {
-                one_expression(statement)
-            }
+            ([statement], [_]) if may_inline => one_expression(statement),
             _ => None,
         },
         returns,
@@ -254,6 +261,7 @@ impl Procedure for SqlFunction {
                     )?;
                 }
             }
+            self.outputs.conform_row(rows.row(n), ctx)?;
         }
         if self.set {
             return Ok(Returned::Set(vec![rows]));

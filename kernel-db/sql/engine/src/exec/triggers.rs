@@ -12,8 +12,9 @@ use super::snapshot::Snapshot;
 use super::transition::{Firing, Transition};
 use super::{ExecCtx, eval, keys, row_bytes, write, writer};
 use crate::Value;
+use crate::cast::{CastContext, fit};
 use crate::catalog::{FunctionDef, Returned, Table, TriggerEvent};
-use crate::plan::{BoundTrigger, RowRules};
+use crate::plan::{BoundTrigger, RowRules, is_identical};
 use kernel_base::error::{Error, Result};
 
 /// An AFTER trigger with its arguments.
@@ -212,7 +213,7 @@ fn run_before_row(
             return Ok(false);
         };
         if let Some(new) = &mut new {
-            adopt(rules, &returned, new, ctx)?;
+            adopt(rules, &returned, old, new, ctx)?;
         }
     }
     if let Some(new) = &mut new
@@ -244,10 +245,12 @@ fn lock_if_key_changes(
     Ok(())
 }
 
-/// Replaces a row by what a trigger has returned.
+/// Replaces a row by what a trigger has returned. The values that it has changed get the modifiers
+/// of their columns.
 fn adopt(
     rules: &RowRules,
     returned: &[Value],
+    old: Row<'_>,
     row: &mut [Value],
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
@@ -260,9 +263,17 @@ fn adopt(
     }
     change_row(rules, row, ctx, |row, _| {
         for (position, column) in columns.iter().enumerate() {
-            if column.generated.is_none() {
-                row[position].clone_from(&returned[position]);
+            if column.generated.is_some() {
+                continue;
             }
+            let value = &returned[position];
+            let is_in = |other: &[Value]| is_identical(value, &other[position]);
+            row[position] = match column.max_len {
+                Some(modifier) if !is_in(row) && !old.is_some_and(is_in) => {
+                    fit(value.clone(), modifier, CastContext::Assignment)?
+                }
+                _ => value.clone(),
+            };
         }
         Ok(())
     })

@@ -3,7 +3,6 @@
 use super::set::{Resolver, Rows, SetFunction};
 use crate::DataType::{self, Json, Jsonb, Text, Unknown};
 use crate::Value;
-use crate::cast::{CastContext, fit, read_with_fields};
 use crate::exec::ExecCtx;
 use crate::json::scan::{self, Kind};
 use kernel_base::error::{Error, Result};
@@ -138,19 +137,7 @@ fn record(
     let column = |(at, (name, to)): (usize, &(String, DataType))| {
         let json = members.get(name.as_str()).copied().unwrap_or("null");
         let modifier = modifiers.and_then(|all| u32::try_from(all[at].as_int()?).ok());
-        let read = |of| super::records::from_json(json, &Value::Null, of, session);
-        let value = match modifier {
-            None => read(*to),
-            Some(_) if *to == DataType::Interval => read(Text).and_then(|text| {
-                let interval = text
-                    .as_str()
-                    .and_then(|text| read_with_fields(text, *to, modifier));
-                interval.unwrap_or(Ok(Value::Null))
-            }),
-            Some(modifier) => {
-                read(*to).and_then(|value| fit(value, modifier, CastContext::Assignment))
-            }
-        };
+        let value = super::records::field_from_json(json, &Value::Null, *to, modifier, session);
         value.map_err(|error| error.hint(format!("See the value of key \"{name}\".")))
     };
     function.columns.iter().enumerate().map(column).collect()

@@ -1,7 +1,8 @@
 //! The table column that a result column comes from. The protocol's RowDescription reports it, and
 //! drivers look up its table name and nullability in `pg_catalog`.
 
-use super::{Expr, Plan, Query, QueryBody, Source, Step};
+use super::rows_call::Declaration;
+use super::{Expr, Plan, Query, QueryBody, RowsCall, Source, Step};
 use crate::DataType;
 use crate::catalog::{Table, oid};
 use crate::prepare::Column;
@@ -26,6 +27,16 @@ impl Plan {
     }
 }
 
+fn computed(type_modifier: i32, domain: Option<DataType>) -> Option<Origin> {
+    (type_modifier != -1 || domain.is_some()).then_some(Origin {
+        table: 0,
+        column: 0,
+        type_modifier,
+        is_generated: false,
+        domain,
+    })
+}
+
 fn place_of(expr: &Expr) -> Option<usize> {
     match expr {
         Expr::Column(place) => Some(*place),
@@ -42,15 +53,6 @@ fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> 
     } = &query.body
     else {
         return None;
-    };
-    let computed = |type_modifier, domain| {
-        Some(Origin {
-            table: 0,
-            column: 0,
-            type_modifier,
-            is_generated: false,
-            domain,
-        })
     };
     match project.get(index)? {
         Expr::Cast {
@@ -70,12 +72,16 @@ fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> 
     of_steps(steps, place, data_type)
 }
 
-/// The positions and the declared types of a step's columns that have a domain.
-pub(crate) fn domains_of(step: &Step, columns: &[(String, DataType)]) -> Vec<(usize, DataType)> {
-    let origin = |at: usize| of_steps(std::slice::from_ref(step), step.offset + at, columns[at].1);
-    (0..columns.len())
-        .filter_map(|at| Some((at, origin(at)?.domain?)))
-        .collect()
+/// One for each of a step's columns.
+pub(crate) fn declarations_of(step: &Step, columns: &[(String, DataType)]) -> Vec<Declaration> {
+    let declaration = |(at, (_, data_type)): (usize, &(String, DataType))| {
+        let origin = of_steps(std::slice::from_ref(step), step.offset + at, *data_type);
+        origin.map_or_else(Declaration::default, |origin| Declaration {
+            modifier: data_type.modifier_of(origin.type_modifier),
+            domain: origin.domain,
+        })
+    };
+    columns.iter().enumerate().map(declaration).collect()
 }
 
 fn of_steps(steps: &[Step], place: usize, data_type: DataType) -> Option<Origin> {
@@ -84,8 +90,21 @@ fn of_steps(steps: &[Step], place: usize, data_type: DataType) -> Option<Origin>
     match &step.source {
         Source::Table { table, .. } | Source::System { table } => of_table(table, index, data_type),
         Source::Query(query) => of_query(query, index, data_type),
+        Source::Functions { calls, .. } => of_calls(calls, index, data_type),
         _ => None,
     }
+}
+
+fn of_calls(calls: &[RowsCall], index: usize, data_type: DataType) -> Option<Origin> {
+    let (call, others) = calls.split_first()?;
+    if index >= call.width() {
+        return of_calls(others, index - call.width(), data_type);
+    }
+    let declaration = call.declarations.get(index)?;
+    if call.as_record || call.columns[index].1 != data_type {
+        return None;
+    }
+    computed(data_type.typmod(declaration.modifier), declaration.domain)
 }
 
 fn of_table(table: &Table, index: usize, data_type: DataType) -> Option<Origin> {

@@ -3,7 +3,25 @@
 use std::sync::Arc;
 
 use super::expr::Expr;
+use crate::DataType;
+use crate::catalog::ColumnDef;
 use crate::functions::set::{Columns, SetFunction};
+
+/// What the declaration of a column adds to its base type.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Declaration {
+    pub modifier: Option<u32>,
+    pub domain: Option<DataType>,
+}
+
+impl Declaration {
+    pub fn of(column: &ColumnDef) -> Self {
+        Self {
+            modifier: column.max_len,
+            domain: column.domain,
+        }
+    }
+}
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct RowsCall {
@@ -11,6 +29,8 @@ pub struct RowsCall {
     pub function: RowsFunction,
     pub args: Vec<Expr>,
     pub columns: Columns,
+    /// Those of `columns`, for a call in FROM. Empty if they are not known.
+    pub declarations: Vec<Declaration>,
     /// Each row becomes one record value, as in a select list.
     pub as_record: bool,
 }

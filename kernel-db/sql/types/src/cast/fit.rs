@@ -57,6 +57,26 @@ pub fn fit(value: Value, modifier: u32, context: CastContext) -> Result<Value> {
     }
 }
 
+/// True if [`fit`] would return the value as it is.
+pub fn is_fitted(value: &Value, modifier: u32) -> bool {
+    let fitted = || fit(value.clone(), modifier, CastContext::Assignment);
+    let length = modifier as usize;
+    match value {
+        Value::Null => true,
+        Value::Text(text) => text.len() <= length || text.chars().count() <= length,
+        Value::Bpchar(text) => text.chars().count() == length,
+        Value::Numeric(number) => {
+            let (precision, scale) = precision_and_scale(modifier);
+            // Equality ignores the scale.
+            number.scale() == scale && number.length() <= precision
+                || number.scale().max(0) == scale.max(0) && fitted().is_ok_and(|made| made == *value)
+        }
+        Value::NonFinite(number) => number.is_nan(),
+        Value::Array { items, .. } => items.iter().all(|item| is_fitted(item, modifier)),
+        _ => fitted().is_ok_and(|made| made == *value),
+    }
+}
+
 /// Reads the text of an interval with fields, or of an array of them. The fields give the unit of a
 /// bare number, so they must reach the parser. None for any other type.
 pub fn read_with_fields(text: &str, to: DataType, modifier: Option<u32>) -> Option<Result<Value>> {

@@ -7,7 +7,7 @@ mod fit;
 mod number;
 
 pub use composite::Composite;
-pub use fit::{fit, read_with_fields};
+pub use fit::{fit, is_fitted, read_with_fields};
 pub use number::to_float;
 
 use super::compare::unpadded;

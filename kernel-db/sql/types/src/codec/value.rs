@@ -213,6 +213,7 @@ fn take_composite(values: Vec<Value>, rest: &mut &[u8]) -> Option<Value> {
             number: u16::from_le_bytes(fixed(rest)?),
             data_type: take_type(rest)?,
             name: take_text(rest)?.into(),
+            modifier: None,
         })
     };
     let fields = values.iter().map(field).collect::<Option<_>>()?;
