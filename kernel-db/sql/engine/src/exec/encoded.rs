@@ -17,7 +17,7 @@ use kernel_base::transaction::{Budget, SlotKey};
 use super::entries::Entry;
 use super::eval::eval;
 use super::insert::new_row_id;
-use super::writer::{RowWriter, check_length, check_row, check_type, generate};
+use super::writer::{RowWriter, check_length, check_modifiers, check_row, check_type, generate};
 use super::{Done, ExecCtx, Frame, NoStore, detached_env, keys};
 use crate::cast::{self, CastContext};
 use crate::functions::Volatility;
@@ -133,6 +133,7 @@ impl RowEncoder {
             }
             params.clear();
             generate(rules, &mut row, ctx)?;
+            check_modifiers(rules, &row, |_| true)?;
             check_row(rules, &row, ctx)?;
             for (column, value) in table.columns.iter().zip(&row) {
                 check_type(column, value)?;

@@ -179,10 +179,15 @@ pub fn store_query(
     ctx.with_snapshot(prepared.snapshot.as_ref(), false, |ctx| {
         query::run(query, &Frame::new(params), ctx, &mut |ctx, mut row| {
             let types = prepared.columns.iter().zip(&rules.table.columns);
+            let context = crate::cast::CastContext::Assignment;
             for (value, (found, stored)) in row.iter_mut().zip(types) {
                 if found.data_type != stored.data_type {
-                    let context = crate::cast::CastContext::Assignment;
                     *value = crate::cast::cast(value, stored.data_type, context)?;
+                }
+            }
+            for &(at, modifier) in &rules.modifiers {
+                if !crate::cast::is_fitted(&row[at], modifier) {
+                    row[at] = crate::cast::fit(row[at].clone(), modifier, context)?;
                 }
             }
             row.push(row_id(count));

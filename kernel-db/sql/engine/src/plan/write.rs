@@ -16,6 +16,8 @@ use kernel_base::error::Result;
 pub struct RowRules {
     pub table: Arc<Table>,
     pub types: Vec<DataType>,
+    /// The positions and the type modifiers of the columns that have one.
+    pub modifiers: Vec<(usize, u32)>,
     /// Constraint name and condition over the table's columns.
     pub checks: Vec<(String, Expr)>,
     /// The indexes that have expressions or a predicate.
@@ -74,11 +76,13 @@ pub struct ComputedIndex {
 }
 
 impl RowRules {
-    /// Rules that need no binding: NOT NULL, and the plain indexes.
+    /// Rules that need no binding: NOT NULL, type modifiers, and the plain indexes.
     pub fn of(table: &Arc<Table>) -> Self {
+        let columns = table.columns.iter().enumerate();
         Self {
             table: Arc::clone(table),
             types: table.types(),
+            modifiers: columns.filter_map(|(at, column)| Some((at, column.max_len?))).collect(),
             payer: None,
             writer: Default::default(),
             is_merged: false,

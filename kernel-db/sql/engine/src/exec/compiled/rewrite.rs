@@ -10,7 +10,7 @@ use super::{Compiler, take};
 use crate::catalog::Index;
 use crate::exec::arena::Pooled;
 use crate::exec::writer::{
-    Patch, RowWriter, check_row, check_type, generate, row_value, stored_row,
+    Patch, RowWriter, check_modifiers, check_row, check_type, generate, row_value, stored_row,
 };
 use crate::exec::{ExecCtx, Frame};
 use crate::plan::{Assignment, Expr, RowRules};
@@ -181,6 +181,7 @@ impl Rewrite {
         }
         let row = &mut row[..rules.types.len()];
         generate(rules, row, ctx)?;
+        check_modifiers(rules, row, |at| self.changed.contains(&at))?;
         if !self.is_valid(rules, row, frame, ctx)? {
             return Err(self.violation(rules, stored, row, ctx));
         }

@@ -1,8 +1,10 @@
-//! Generated columns, NOT NULL, CHECK, and the search for a row with the same unique key.
+//! Generated columns, type modifiers, NOT NULL, CHECK, and the search for a row with the same unique key.
 
 use bytes::Bytes;
 
 use crate::Value;
+use crate::cast::{CastContext, fit, is_fitted};
+use crate::catalog::ColumnDef;
 use crate::exec::eval::eval;
 use crate::exec::heads::{self, Fields};
 use crate::exec::truth::truth;
@@ -66,6 +68,34 @@ pub fn generate(rules: &RowRules, row: &mut [Value], ctx: &mut ExecCtx<'_>) -> R
         row[generated.column] = eval(&generated.value, &Frame::new(&[]).with_row(row), ctx)?;
     }
     Ok(())
+}
+
+/// Refuses a value that its column's modifier forbids, if the write has changed that column.
+#[inline]
+pub fn check_modifiers(
+    rules: &RowRules,
+    row: &[Value],
+    is_changed: impl Fn(usize) -> bool,
+) -> Result<()> {
+    for &(at, modifier) in &rules.modifiers {
+        if !is_fitted(&row[at], modifier) && is_changed(at) {
+            return Err(not_fitted(&rules.table.columns[at], &row[at], modifier));
+        }
+    }
+    Ok(())
+}
+
+/// The error of an assignment. A value that an assignment would round is a fault of the binder.
+#[cold]
+fn not_fitted(column: &ColumnDef, value: &Value, modifier: u32) -> Error {
+    let fitted = fit(value.clone(), modifier, CastContext::Assignment);
+    fitted.err().unwrap_or_else(|| {
+        let type_name = column.data_type.name_with(Some(modifier));
+        Error::internal(format!(
+            "a value for column \"{}\" was not converted to {type_name}",
+            column.name
+        ))
+    })
 }
 
 /// NOT NULL and CHECK.

@@ -5,7 +5,7 @@
 //!
 //! | Step | Rules | Function |
 //! |---|---|---|
-//! | check | policies, NOT NULL, CHECK | `constraints.rs` |
+//! | check | policies, type modifiers, NOT NULL, CHECK | `constraints.rs` |
 //! | store | the step budget, disk space, the storage quota, a branch's signature | `store_row` |
 //! | index | entries, and their uniqueness | `entries.rs` |
 //! | report | foreign keys, provenance events, AFTER triggers | `report` |
@@ -13,6 +13,10 @@
 //! COPY and a branch's merge store many rows before they index them, so that one request checks
 //! many unique keys (`batches.rs`). A compiled UPDATE decodes only some columns, and evaluates its
 //! constraints in compiled form. [`RowWriter::needs`] says which of these short cuts a plan allows.
+//!
+//! The plan fits each value to its column's modifier, and the writer only verifies that. A stored row
+//! may already break a modifier. So the writer skips the values that an update keeps, and the rows
+//! that only move in a merge or a rewrite.
 
 mod batches;
 mod constraints;
@@ -28,9 +32,9 @@ use super::policies::{self, Checked};
 use super::violations::UniqueKey;
 use super::{ExecCtx, capture, cost, foreign_keys, keys, row_bytes, triggers};
 use crate::Value;
-use crate::plan::RowRules;
+use crate::plan::{RowRules, is_identical};
 pub(super) use batches::RowChange;
-pub(super) use constraints::{check_row, conflict_of, duplicate, generate};
+pub(super) use constraints::{check_modifiers, check_row, conflict_of, duplicate, generate};
 pub(super) use encoding::{check_length, check_type, row_value, stored_row};
 use kernel_base::branch::{Command, Writer};
 use kernel_base::error::Result;
@@ -100,6 +104,7 @@ impl<'r> RowWriter<'r> {
             in_order,
             payer,
             types: _,
+            modifiers: _,
             checks: _,
             computed: _,
             generated: _,
@@ -130,6 +135,7 @@ impl<'r> RowWriter<'r> {
     #[inline]
     pub(super) fn check_new(self, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
         policies::check(self.rules, Checked::Inserted, row, ctx)?;
+        check_modifiers(self.rules, row, |_| true)?;
         check_row(self.rules, row, ctx)
     }
 
@@ -165,6 +171,7 @@ impl<'r> RowWriter<'r> {
         }
         triggers::check_untouched(rules, old, "updated", ctx)?;
         policies::check(rules, Checked::Updated, new, ctx)?;
+        check_modifiers(rules, new, |at| !is_identical(&old[at], &new[at]))?;
         check_row(rules, new, ctx)?;
         let key = keys::pooled_row_key(table, new);
         let slot = keys::slot_of(table, new);

@@ -170,7 +170,11 @@ pub(super) fn resolve(
         let column = table.visible_column(&scan::unquote(name)?);
         if let Some(at) = column.filter(|at| !table.primary_key.contains(at)) {
             let text = scan::as_text(value)?.map(String::from).into();
-            row[at] = cast(&text, table.columns[at].data_type, CastContext::Explicit)?;
+            let value = cast(&text, table.columns[at].data_type, CastContext::Explicit)?;
+            row[at] = match table.columns[at].max_len {
+                Some(modifier) => crate::cast::fit(value, modifier, CastContext::Assignment)?,
+                None => value,
+            };
         }
     }
     writer::row_value(table, &row).map(|row| Some(Some(row)))
