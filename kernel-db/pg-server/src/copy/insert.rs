@@ -15,7 +15,7 @@ use kernel_base::error::{Class, Error, Result};
 use kernel_base::sequence::Drawn;
 use kernel_sql_types::Value;
 use kernel_sql_types::cast::{self, CastContext};
-use kernel_sql_types::settings::write_in_the_past;
+use kernel_sql_types::settings::{VERBATIM, write_in_the_past};
 
 use super::decode::{Decoder, Rows};
 use super::load::{Decoding, Load};
@@ -35,7 +35,7 @@ impl Reader {
     pub(crate) async fn start_load(
         &mut self,
         table: &[String],
-        columns: Rc<[Column]>,
+        mut columns: Rc<[Column]>,
         options: &Rc<Options>,
     ) -> Result<()> {
         if columns.is_empty() {
@@ -48,6 +48,13 @@ impl Reader {
         if self.read_only() {
             let message = "cannot execute COPY FROM in a read-only transaction";
             return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        if self.info.context().setting(VERBATIM) == Some("on") {
+            // With its modifier, the decoder would drop the small fields of an interval.
+            let origins = Rc::make_mut(&mut columns).iter_mut();
+            for origin in origins.filter_map(|column| column.origin.as_mut()) {
+                origin.type_modifier = -1;
+            }
         }
         let held = self.remembered.hold(0)?;
         let mut load = Load::new(table.to_vec(), &columns, Rc::clone(options), held);

@@ -33,6 +33,8 @@ pub struct NameScope {
     /// The code decides which rows a role gets, so it must not be newer than the rows. It runs below
     /// a SECURITY DEFINER function, or below a view or a policy in a read of the past.
     pub lends_rows: bool,
+    /// From `dbos.verbatim`. It never holds in a function, and so not in a trigger.
+    pub is_verbatim: bool,
     /// From `dbos.purpose`: the values of people who opted out of it are withheld.
     pub purpose: Option<String>,
     /// `IntervalStyle` and `bytea_output` have their defaults, which index keys use too.
@@ -43,6 +45,9 @@ impl NameScope {
     /// The scope under a function's SET clauses.
     pub fn with_clauses(self: &Arc<Self>, clauses: &[String]) -> Arc<Self> {
         let mut scope = Arc::clone(self);
+        if scope.is_verbatim {
+            Arc::make_mut(&mut scope).is_verbatim = false;
+        }
         for (name, value) in clauses.iter().filter_map(|clause| parse_clause(clause)) {
             if name == "search_path" {
                 Arc::make_mut(&mut scope).path = schema_path(&value, &self.user);
@@ -69,6 +74,7 @@ impl Default for NameScope {
             actor: Actor::default(),
             refuses_policies: false,
             lends_rows: false,
+            is_verbatim: false,
             purpose: None,
             has_default_output: true,
         }

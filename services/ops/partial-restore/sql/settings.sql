@@ -11,3 +11,5 @@ SET check_function_bodies = off;
 SET datestyle = ISO;
 SET intervalstyle = postgres;
 SET extra_float_digits = 3;
+-- A stored value may break the type modifier of its column. The copy must neither refuse nor round it.
+SET dbos.verbatim = on;

@@ -278,9 +278,12 @@ impl Undo {
                 }
             }
         }
-        client.batch_execute("SAVEPOINT step").await?;
+        // A column that has held a value takes it back unchanged, even if its modifier forbids it.
+        let is_verbatim = !batch.table.was_altered;
+        let start = format!("SAVEPOINT step; SET LOCAL dbos.verbatim = {is_verbatim}");
+        client.batch_execute(&start).await?;
         let Err(error) = batch.run(client, &sql).await else {
-            client.batch_execute("RELEASE step").await?;
+            client.batch_execute("SET LOCAL dbos.verbatim = off; RELEASE step").await?;
             return Ok(None);
         };
         let orders = [

@@ -75,6 +75,7 @@ pub fn reduce<'a>(
         if !table.has_same_key(key, either) {
             return Err("its primary key has been redefined".into());
         }
+        table.note_event(event.get(5));
         if let Some(old) = &old {
             table.note_omission(old, event.get(5));
         }

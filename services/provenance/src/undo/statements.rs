@@ -60,6 +60,16 @@ impl Batch<'_> {
         format!("i.s{at}::{}", self.table.columns[at].base_type)
     }
 
+    /// The type that gives a captured value the form in which the table has it now.
+    fn compared_type(&self, at: usize) -> &str {
+        let column = &self.table.columns[at];
+        if self.table.was_altered {
+            &column.full_type
+        } else {
+            &column.base_type
+        }
+    }
+
     /// The batch as the relation `i`, with the row number `n`.
     fn input(&self) -> String {
         let find = self.found_by().map(|at| format!("f{at}"));
@@ -92,7 +102,7 @@ impl Batch<'_> {
                 .map(|at| format!("{alias}.{}::text", self.name(*at)));
             let given = others
                 .iter()
-                .map(|at| format!("i.f{at}::{}::text", columns[*at].full_type));
+                .map(|at| format!("i.f{at}::{}::text", self.compared_type(*at)));
             let (current, given) = (join(current, ", "), join(given, ", "));
             conditions.push(format!("ARRAY[{current}]::text = ARRAY[{given}]::text"));
         }

@@ -26,6 +26,8 @@ pub struct Table {
     dropped: BTreeSet<String>,
     /// The last change of its columns, if that is known.
     layout_since: Option<SystemTime>,
+    /// Its columns have changed since one of the events.
+    pub was_altered: bool,
     /// A column that an earlier row lacks, although the table had it then.
     pub once_omitted: Option<String>,
 }
@@ -83,6 +85,7 @@ impl Table {
             references: references.iter().map(reference).collect(),
             dropped: BTreeSet::new(),
             layout_since: row.get(3),
+            was_altered: false,
             once_omitted: None,
         }))
     }
@@ -147,6 +150,11 @@ impl Table {
         let found =
             missing.find(|(at, column)| Some(at) < last || self.omitted.contains(&column.name));
         found.map(|(_, column)| column.name.as_str())
+    }
+
+    /// Notes that the table has an event of the time `at`.
+    pub fn note_event(&mut self, at: SystemTime) {
+        self.was_altered |= self.layout_since.is_some_and(|since| since >= at);
     }
 
     /// Notes a column that a row of the time `at` lacks, unless it may have been added since.

@@ -94,7 +94,7 @@ impl Binder<'_> {
         let assign = |(at, value): (&usize, _)| {
             Ok(Assignment::new(
                 *at,
-                self.assigned_value(&table.columns[*at], value)?,
+                self.assigned_value(table, &table.columns[*at], value)?,
             ))
         };
         columns.iter().zip(values).map(assign).collect()
@@ -113,13 +113,13 @@ impl Binder<'_> {
         position.ok_or_else(|| self.at(no_column_in(&column, &table.name), name_span(name)))
     }
 
-    fn assigned_value(&mut self, column: &ColumnDef, value: &ast::Expr) -> Result<Expr> {
+    fn assigned_value(&mut self, table: &Table, column: &ColumnDef, value: &ast::Expr) -> Result<Expr> {
         if is_default(value) {
             return self.column_default(column);
         }
         check_assignable(column)?;
         let bound = self.expr_for(value, column.data_type)?;
-        let assigned = self.assign_column(bound, column);
+        let assigned = self.assign_given(bound, table, column);
         assigned.map_err(|e| self.at(e, ast::Spanned::span(value)))
     }
 

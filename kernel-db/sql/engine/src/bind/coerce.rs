@@ -7,7 +7,7 @@ use sqlparser::tokenizer::Span;
 use super::stored_names::without_current_name;
 use super::{Binder, Typed};
 use crate::cast::{self, CastContext, Session, can_cast};
-use crate::catalog::ColumnDef;
+use crate::catalog::{ColumnDef, Table};
 use crate::plan::{CompareOp, Expr};
 use crate::types::temporal;
 use crate::{Category, DataType, Value, functions};
@@ -226,6 +226,23 @@ impl Binder<'_> {
             None => expr,
         };
         self.in_column(fitted, column)
+    }
+
+    /// As [`Self::assign_column`], for a value that INSERT or UPDATE gives a column of `table`.
+    pub(super) fn assign_given(
+        &mut self,
+        typed: Typed,
+        table: &Table,
+        column: &ColumnDef,
+    ) -> Result<Expr> {
+        if !self.catalog.writes_verbatim(table) {
+            return self.assign_column(typed, column);
+        }
+        let unlimited = ColumnDef {
+            max_len: None,
+            ..column.clone()
+        };
+        self.assign_column(typed, &unlimited)
     }
 
     /// A condition: boolean, or 42804.

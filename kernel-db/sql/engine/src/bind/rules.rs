@@ -89,6 +89,9 @@ impl Binder<'_> {
 
     fn table_rules(&mut self, table: &Arc<Table>) -> Result<RowRules> {
         let mut rules = self.index_rules(table)?;
+        if self.catalog.writes_verbatim(table) {
+            rules.modifiers.clear();
+        }
         rules.payer = self.catalog.storage_payer(table);
         rules.checks = super::domain_rules(self.catalog, table)?;
         for check in &table.checks {

@@ -204,7 +204,8 @@ impl Binder<'_> {
                     .position(|t| *t == place)
                 {
                     Some(i) if Self::takes_value(column, targets.overriding)? => {
-                        self.assign_column(super::Typed::new(Expr::Column(i), types[i]), column)?
+                        let value = super::Typed::new(Expr::Column(i), types[i]);
+self.assign_given(value, table, column)?
                     }
                     _ => self.column_default(column)?,
                 },
@@ -236,7 +237,7 @@ impl Binder<'_> {
                 Some(e) if !is_default(e) && Self::takes_value(column, targets.overriding)? => {
                     let bound = self.expr_for(e, column.data_type)?;
                     let span = ast::Spanned::span(e);
-                    self.assign_column(bound, column)
+                    self.assign_given(bound, table, column)
                         .map_err(|e| self.at(e, span))?
                 }
                 _ => self.column_default(column)?,

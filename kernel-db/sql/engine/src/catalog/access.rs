@@ -207,6 +207,11 @@ impl Catalog {
         self.require_of(self.current_role(), object, any)
     }
 
+    /// True if a statement stores its values in `table` without the columns' type modifiers.
+    pub(crate) fn writes_verbatim(&self, table: &Table) -> bool {
+        self.scope.is_verbatim && self.owns(self.current_role(), table.secured())
+    }
+
     /// 42501 unless the current role acts as the object's owner, and may use its schema.
     pub fn require_owner(&self, object: Secured<'_>) -> Result<()> {
         self.require_visible(object.meta)?;

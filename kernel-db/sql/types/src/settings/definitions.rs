@@ -111,6 +111,7 @@ pub(super) static GENERAL: &[Definition] = &[
     }),
     free(crate::settings::PURPOSE, "", "string", any),
     flag(super::SIDE_EFFECTS, "on"),
+    flag(super::VERBATIM, "off"),
     free("dbos.workflow", "", "string", any),
     free("default_statistics_target", "100", "integer", integer),
     free("default_table_access_method", "heap", "string", |v| {

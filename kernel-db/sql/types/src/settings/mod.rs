@@ -54,6 +54,9 @@ pub const HELD_BEFORE: &str = "dbos.held_before";
 
 /// `off` refuses what a read-only transaction allows, but what still changes the cluster.
 pub const SIDE_EFFECTS: &str = "dbos.side_effects";
+/// `on` lets the statements of a table's owner store values without the columns' type modifiers.
+/// A partial restore and an undo use it to put rows back exactly as they were.
+pub const VERBATIM: &str = "dbos.verbatim";
 /// Whether queries run over batches: `auto`, `on` or `off`.
 pub const BATCHES: &str = "dbos.batches";
 

@@ -43,6 +43,7 @@ pub fn name_scope(context: &Context) -> NameScope {
         actor,
         refuses_policies: context.setting("row_security") == Some("off"),
         lends_rows: false,
+        is_verbatim: context.setting(super::VERBATIM) == Some("on"),
         purpose: context.setting(PURPOSE).and_then(purpose),
         has_default_output: OUTPUT
             .iter()
