@@ -5,6 +5,7 @@
 //! (`entries`). One [`step`] covers a bounded range of keys, and reads all partitions at one
 //! snapshot. Every committed transaction keeps these rules, so they hold in each snapshot. Steps
 //! therefore need no common snapshot, and concurrent writes cannot cause a false report.
+//! A row's values must also fit the type modifiers of their columns (`modifiers`).
 //!
 //! The first step of a table also reports its definitions that depend on the session
 //! (`definitions`). A view, a domain or a function is listed like a table if it has such a one.
@@ -14,6 +15,7 @@
 
 mod definitions;
 mod entries;
+mod modifiers;
 mod report;
 mod rows;
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::entries::Target;
 use super::report::hex;
-use super::{Check, is_data_error, report};
+use super::{Check, is_data_error, modifiers, report};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Purpose, Scan};
 use kernel_sql_engine::catalog::Index;
@@ -35,6 +35,11 @@ impl Check<'_, '_> {
             .iter()
             .filter_map(|(key, row)| self.decode(partition, key, row));
         let rows: Vec<Vec<Value>> = decoded.collect();
+        for row in &rows {
+            for problem in modifiers::problems(self.ctx.catalog(), &self.rules.table, row) {
+                self.add(problem, row);
+            }
+        }
         for index in self.indexes() {
             for some in rows.chunks(if index.is_inverted() {
                 INVERTED_ROWS

@@ -34,6 +34,8 @@ pub enum ProblemKind {
     StrayEntry,
     /// The row cannot be decoded, or is not stored under its primary key.
     DamagedRow,
+    /// A value breaks the type modifier of its column.
+    ForbiddenValue,
     /// A definition has a constant whose value depends on the session.
     UnfixedConstant,
     /// An index or a generated column depends on the settings of the row's writer.

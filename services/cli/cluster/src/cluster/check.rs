@@ -170,6 +170,7 @@ fn problem_text(problem: &Problem) -> String {
         ProblemKind::DuplicateKey => "unique index",
         ProblemKind::MissingEntry | ProblemKind::StrayEntry => "index",
         ProblemKind::DamagedRow => "primary key",
+        ProblemKind::ForbiddenValue => "column",
         ProblemKind::UnfixedConstant | ProblemKind::NotImmutable | ProblemKind::OutdatedIndex => {
             "the definition of"
         }
