@@ -2,9 +2,9 @@
 
 use clap::{ArgGroup, Args};
 use cli_console::output::report;
-use dbos_backup::{Catalogues, Location, Restored, time};
+use dbos_backup::{Catalogues, Claimant, Location, Restored, time};
 use dbos_operation::Result;
-use dbos_partial_restore::{Copied, Count, Part, Request};
+use dbos_partial_restore::{Copied, Count, Filled, Part, Request};
 use dbos_text::escape;
 use serde_json::{Value, json};
 
@@ -66,7 +66,9 @@ pub async fn run(
     let (path, access) = (&args.store, &args.access.access());
     let done = dbos_partial_restore::restore(&args.target, request, async |node, known| {
         let location = Location { path, access };
-        dbos_backup::restore(node, location, args.wanted(), known, catalogues).await
+        let result = dbos_backup::restore(node, location, args.wanted(), known, catalogues).await?;
+        let is_of_target = Claimant::read(&args.target).await?.knows(result.summary.stamp);
+        Ok(Filled { result, is_of_target })
     });
     let (restored, copied) = Box::pin(done).await?;
     print(&restored, &copied, args.json);

@@ -56,7 +56,8 @@ impl Claimant {
         })
     }
 
-    fn knows(&self, stamp: i64) -> bool {
+    /// True if the cluster or one of its originals has taken or restored the backup with this stamp.
+    pub fn knows(&self, stamp: i64) -> bool {
         self.registrations.iter().any(|known| known.stamp == stamp)
     }
 

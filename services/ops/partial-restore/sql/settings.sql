@@ -8,6 +8,7 @@ SET default_transaction_isolation = 'read committed';
 SET default_transaction_read_only = off;
 SET client_min_messages = error;
 SET check_function_bodies = off;
+SET standard_conforming_strings = on;
 SET datestyle = ISO;
 SET intervalstyle = postgres;
 SET extra_float_digits = 3;

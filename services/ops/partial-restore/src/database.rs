@@ -7,6 +7,7 @@ use dbos_operation::{Failure, Interrupts, Progress, Result, notify};
 use dbos_text::escape;
 use provenance::governance::Session;
 
+use crate::columns::{Columns, Oids};
 use crate::connection::Connection;
 use crate::dump::{self, Definitions};
 use crate::rows::{self, Position};
@@ -149,9 +150,25 @@ async fn fill(
     // The database now has its settings, such as the time zone, which only a new session takes.
     let target = cluster.database(staged, "the running cluster").await?;
     target.resolve_public_names().await?;
-    let mut count = 0;
+    let mut tables = Vec::new();
     for table in source.texts(RELATIONS, &[&"r"]).await? {
-        count += rows::fill(source, &target, &table).await?;
+        let columns = Columns::read(source, &table, Oids::Recreated).await?;
+        tables.push((table, columns));
+    }
+    let (naming, plain): (Vec<_>, Vec<_>) = tables.iter().partition(|(_, columns)| columns.names_relations());
+    let (indexes, after_rows): (Vec<_>, Vec<_>) = definitions
+        .after_rows
+        .iter()
+        .cloned()
+        .partition(|statement| !naming.is_empty() && dump::creates_index(statement));
+    let mut count = 0;
+    for (table, columns) in plain {
+        count += rows::fill(source, &target, table, columns).await?;
+    }
+    // A `regclass` value may name an index.
+    target.run_all(&indexes).await?;
+    for (table, columns) in naming {
+        count += rows::fill(source, &target, table, columns).await?;
     }
     for sequence in source.texts(RELATIONS, &[&"S"]).await? {
         Position::read(source, &sequence)
@@ -162,10 +179,8 @@ async fn fill(
     let _progress = Progress::start("building indexes and checking constraints");
     // A materialized view's query runs with its owner's privileges. Other roles get theirs only
     // after the policies exist.
-    let (refreshes, others): (Vec<_>, Vec<_>) = definitions
-        .after_rows
-        .iter()
-        .cloned()
+    let (refreshes, others): (Vec<_>, Vec<_>) = after_rows
+        .into_iter()
         .partition(|own| own.starts_with("REFRESH "));
     target.run_all(&others).await?;
     target

@@ -99,6 +99,14 @@ impl Definitions {
     }
 }
 
+/// True if a statement of pg_dump creates an index, or a constraint that has one.
+pub fn creates_index(statement: &str) -> bool {
+    let has_index = [" UNIQUE ", " EXCLUDE USING "].iter().any(|words| statement.contains(words));
+    statement.starts_with("CREATE INDEX ")
+        || statement.starts_with("CREATE UNIQUE INDEX ")
+        || statement.starts_with("ALTER TABLE ONLY ") && has_index
+}
+
 async fn pg_dump(args: &[&str]) -> Result<String> {
     let mut command = Command::new("pg_dump");
     for (name, _) in std::env::vars_os() {

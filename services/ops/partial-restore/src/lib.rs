@@ -5,6 +5,7 @@
 //! caller therefore restores the whole backup into a temporary node (`scratch`), and this crate copies
 //! the part from there over SQL. It knows nothing of stores, or of how a backup is selected.
 
+mod columns;
 mod connection;
 mod database;
 mod dump;
@@ -65,6 +66,13 @@ pub enum Count {
     Entries(u64),
 }
 
+/// The result of restoring the whole backup into the temporary node.
+pub struct Filled<T> {
+    pub result: T,
+    /// The backup is of the running cluster, or of one that it was restored from.
+    pub is_of_target: bool,
+}
+
 /// A request that the running cluster can take.
 enum Plan {
     Database(database::Plan),
@@ -76,6 +84,7 @@ enum Plan {
 struct Backup<'a> {
     database: Connection,
     erasures: Erasures<'a>,
+    is_of_target: bool,
     _node: Scratch,
 }
 
@@ -86,7 +95,7 @@ struct Backup<'a> {
 pub async fn restore<T>(
     target: &dyn Servers,
     request: &Request<'_>,
-    fill: impl AsyncFn(&dyn Servers, &[Erasure]) -> Result<T>,
+    fill: impl AsyncFn(&dyn Servers, &[Erasure]) -> Result<Filled<T>>,
 ) -> Result<(T, Copied)> {
     let cluster = Connection::of_superuser(target).await?;
     let current: String = cluster
@@ -117,10 +126,11 @@ pub async fn restore<T>(
             .await?;
         if !erasures.catch_up(&database).await? {
             break (
-                filled,
+                filled.result,
                 Backup {
                     database,
                     erasures,
+                    is_of_target: filled.is_of_target,
                     _node: node,
                 },
             );

@@ -7,30 +7,28 @@ use dbos_operation::{Progress, Result};
 use futures::{SinkExt, TryStreamExt};
 use indicatif::HumanBytes;
 
+use crate::columns::Columns;
 use crate::connection::Connection;
 
-const COLUMNS: &str = include_str!("../sql/copied_columns.sql");
 const OPTIONS: &str = include_str!("../sql/options.sql");
 const PROGRESS_STEP_BYTES: u64 = 1 << 20;
 
 /// Fills a new table, gives it its marks and its level of capture, and returns the number of rows.
-pub async fn fill(source: &Connection, target: &Connection, table: &str) -> Result<u64> {
+pub async fn fill(source: &Connection, target: &Connection, table: &str, columns: &Columns) -> Result<u64> {
     let options = source.texts(OPTIONS, &[&table]).await?;
-    let rows = copy(source, target, table).await?;
+    let rows = copy(source, target, table, columns).await?;
     target.run_all(&options).await?;
     Ok(rows)
 }
 
 /// Streams the rows of a table, and returns their number.
-pub async fn copy(source: &Connection, target: &Connection, table: &str) -> Result<u64> {
+pub async fn copy(source: &Connection, target: &Connection, table: &str, columns: &Columns) -> Result<u64> {
     let progress = Progress::start(format!("copying {table}"));
     // The temporary node need not record these reads.
     source
         .run(&format!("ALTER TABLE {table} RESET (dbos.provenance)"))
         .await?;
-    let columns: String = source.value(COLUMNS, &[&table]).await?;
-    // COPY needs a column.
-    if columns.is_empty() {
+    let Some((read, write)) = columns.statements(target, table).await? else {
         let rows: i64 = source
             .value(&format!("SELECT count(*) FROM {table}"), &[])
             .await?;
@@ -40,9 +38,7 @@ pub async fn copy(source: &Connection, target: &Connection, table: &str) -> Resu
                 .await?;
         }
         return Ok(rows.unsigned_abs());
-    }
-    let [read, write] =
-        ["TO STDOUT", "FROM STDIN"].map(|end| format!("COPY {table} {columns} {end}"));
+    };
     let mut output = pin!(target.client.copy_in::<_, Bytes>(&write).await?);
     let mut input = pin!(source.client.copy_out(&read).await?);
     let (mut bytes, mut shown) = (0, 0);

@@ -6,6 +6,7 @@ use dbos_operation::{Failure, Progress, Result, notify};
 use dbos_text::escape;
 use tokio_postgres::error::SqlState;
 
+use crate::columns::{Columns, Oids};
 use crate::connection::Connection;
 use crate::dump::{self, Definitions};
 use crate::erasures::Destination;
@@ -78,11 +79,13 @@ impl Plan {
         if !self.exists {
             protection::of_table(target, source, &self.old.sql, self.restores_access).await?;
         }
+        let oids = if backup.is_of_target { Oids::Shared } else { Oids::Foreign };
+        let columns = Columns::read(source, &self.old.sql, oids).await?;
         names::rename(source, target, &self.old, &self.new).await?;
         let rows = if self.exists {
-            self.replace(source).await?
+            self.replace(source, &columns).await?
         } else {
-            self.create(source).await?
+            self.create(source, &columns).await?
         };
         let (old, new) = (&self.old.sql, &self.new.sql);
         if target.has_relation(old).await?
@@ -111,7 +114,7 @@ impl Plan {
     }
 
     /// Leaves its transaction open.
-    async fn create(&self, source: &Connection) -> Result<u64> {
+    async fn create(&self, source: &Connection, columns: &Columns) -> Result<u64> {
         let (target, table) = (&self.target, &self.new.sql);
         let mut definitions = Definitions::read(source, Some(&self.new.dump_option())).await?;
         let mut withheld = Vec::new();
@@ -130,7 +133,7 @@ impl Plan {
         target.run("ROLLBACK; BEGIN").await?;
         target.run_all(&definitions.before_rows).await?;
         target.resolve_public_names().await?;
-        let rows = rows::fill(source, target, table).await?;
+        let rows = rows::fill(source, target, table, columns).await?;
         let progress = Progress::start("building indexes and checking constraints");
         for statement in &definitions.after_rows {
             self.define(statement, &progress).await?;
@@ -179,7 +182,7 @@ impl Plan {
     }
 
     /// Leaves its transaction open. The table keeps its definition, so its views stay too.
-    async fn replace(&self, source: &Connection) -> Result<u64> {
+    async fn replace(&self, source: &Connection, columns: &Columns) -> Result<u64> {
         let (target, table) = (&self.target, &self.new.sql);
         let hint = "restore the table with --as, and copy the rows that you need";
         target.run(&format!("BEGIN; LOCK TABLE {table}")).await?;
@@ -204,7 +207,7 @@ impl Plan {
         target.run("SET session_replication_role = replica").await?;
         target.run(&format!("TRUNCATE {table}")).await?;
         target.resolve_public_names().await?;
-        let rows = rows::copy(source, target, table).await?;
+        let rows = rows::copy(source, target, table, columns).await?;
         target.run("SET session_replication_role = origin").await?;
         let _progress = Progress::start("checking foreign keys");
         for key in &keys {
