@@ -67,8 +67,13 @@ pub async fn run(
     let done = dbos_partial_restore::restore(&args.target, request, async |node, known| {
         let location = Location { path, access };
         let result = dbos_backup::restore(node, location, args.wanted(), known, catalogues).await?;
-        let is_of_target = Claimant::read(&args.target).await?.knows(result.summary.stamp);
-        Ok(Filled { result, is_of_target })
+        let is_of_target = Claimant::read(&args.target)
+            .await?
+            .knows(result.summary.stamp);
+        Ok(Filled {
+            result,
+            is_of_target,
+        })
     });
     let (restored, copied) = Box::pin(done).await?;
     print(&restored, &copied, args.json);

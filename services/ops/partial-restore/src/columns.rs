@@ -55,7 +55,11 @@ impl Columns {
         }
         let mut relations = BTreeMap::new();
         for Column { name, is_array, .. } in all.iter().filter(|column| column.has_relations) {
-            let value = if *is_array { format!("unnest({name}::oid[])") } else { format!("{name}::oid") };
+            let value = if *is_array {
+                format!("unnest({name}::oid[])")
+            } else {
+                format!("{name}::oid")
+            };
             let sql = format!(
                 "SELECT id, id::regclass::text FROM (SELECT DISTINCT {value} AS id FROM {table}) ids WHERE id <> 0"
             );
@@ -63,7 +67,11 @@ impl Columns {
                 relations.insert(row.try_get(0)?, row.try_get(1)?);
             }
         }
-        Ok(Self { all, relations, oids })
+        Ok(Self {
+            all,
+            relations,
+            oids,
+        })
     }
 
     pub fn names_relations(&self) -> bool {
@@ -71,7 +79,11 @@ impl Columns {
     }
 
     /// The COPY that reads the table and the one that fills it. None for a table without columns.
-    pub async fn statements(&self, target: &Connection, table: &str) -> Result<Option<(String, String)>> {
+    pub async fn statements(
+        &self,
+        target: &Connection,
+        table: &str,
+    ) -> Result<Option<(String, String)>> {
         if self.all.is_empty() {
             return Ok(None);
         }
@@ -81,8 +93,12 @@ impl Columns {
             return Ok(Some((format!("COPY {table} ({names}) TO STDOUT"), write)));
         }
         let changes = self.changed_oids(target, table).await?;
-        let values = Vec::from_iter(self.all.iter().map(|column| column.value(&changes))).join(", ");
-        Ok(Some((format!("COPY (SELECT {values} FROM {table} AS copied) TO STDOUT"), write)))
+        let values =
+            Vec::from_iter(self.all.iter().map(|column| column.value(&changes))).join(", ");
+        Ok(Some((
+            format!("COPY (SELECT {values} FROM {table} AS copied) TO STDOUT"),
+            write,
+        )))
     }
 
     /// The target's oids by those of the backup, where they differ.

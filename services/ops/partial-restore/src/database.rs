@@ -155,7 +155,9 @@ async fn fill(
         let columns = Columns::read(source, &table, Oids::Recreated).await?;
         tables.push((table, columns));
     }
-    let (naming, plain): (Vec<_>, Vec<_>) = tables.iter().partition(|(_, columns)| columns.names_relations());
+    let (naming, plain): (Vec<_>, Vec<_>) = tables
+        .iter()
+        .partition(|(_, columns)| columns.names_relations());
     let (indexes, after_rows): (Vec<_>, Vec<_>) = definitions
         .after_rows
         .iter()

@@ -101,7 +101,9 @@ impl Definitions {
 
 /// True if a statement of pg_dump creates an index, or a constraint that has one.
 pub fn creates_index(statement: &str) -> bool {
-    let has_index = [" UNIQUE ", " EXCLUDE USING "].iter().any(|words| statement.contains(words));
+    let has_index = [" UNIQUE ", " EXCLUDE USING "]
+        .iter()
+        .any(|words| statement.contains(words));
     statement.starts_with("CREATE INDEX ")
         || statement.starts_with("CREATE UNIQUE INDEX ")
         || statement.starts_with("ALTER TABLE ONLY ") && has_index

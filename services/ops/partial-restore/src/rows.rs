@@ -14,7 +14,12 @@ const OPTIONS: &str = include_str!("../sql/options.sql");
 const PROGRESS_STEP_BYTES: u64 = 1 << 20;
 
 /// Fills a new table, gives it its marks and its level of capture, and returns the number of rows.
-pub async fn fill(source: &Connection, target: &Connection, table: &str, columns: &Columns) -> Result<u64> {
+pub async fn fill(
+    source: &Connection,
+    target: &Connection,
+    table: &str,
+    columns: &Columns,
+) -> Result<u64> {
     let options = source.texts(OPTIONS, &[&table]).await?;
     let rows = copy(source, target, table, columns).await?;
     target.run_all(&options).await?;
@@ -22,7 +27,12 @@ pub async fn fill(source: &Connection, target: &Connection, table: &str, columns
 }
 
 /// Streams the rows of a table, and returns their number.
-pub async fn copy(source: &Connection, target: &Connection, table: &str, columns: &Columns) -> Result<u64> {
+pub async fn copy(
+    source: &Connection,
+    target: &Connection,
+    table: &str,
+    columns: &Columns,
+) -> Result<u64> {
     let progress = Progress::start(format!("copying {table}"));
     // The temporary node need not record these reads.
     source

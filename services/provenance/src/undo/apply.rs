@@ -283,7 +283,9 @@ impl Undo {
         let start = format!("SAVEPOINT step; SET LOCAL dbos.verbatim = {is_verbatim}");
         client.batch_execute(&start).await?;
         let Err(error) = batch.run(client, &sql).await else {
-            client.batch_execute("SET LOCAL dbos.verbatim = off; RELEASE step").await?;
+            client
+                .batch_execute("SET LOCAL dbos.verbatim = off; RELEASE step")
+                .await?;
             return Ok(None);
         };
         let orders = [

@@ -113,7 +113,12 @@ impl Binder<'_> {
         position.ok_or_else(|| self.at(no_column_in(&column, &table.name), name_span(name)))
     }
 
-    fn assigned_value(&mut self, table: &Table, column: &ColumnDef, value: &ast::Expr) -> Result<Expr> {
+    fn assigned_value(
+        &mut self,
+        table: &Table,
+        column: &ColumnDef,
+        value: &ast::Expr,
+    ) -> Result<Expr> {
         if is_default(value) {
             return self.column_default(column);
         }

@@ -38,14 +38,17 @@ impl Binder<'_> {
         to: DataType,
         context: CastContext,
     ) -> Result<Expr> {
-        let is_converted = context == CastContext::Explicit && table_of(&value.expr) != to.user_id();
+        let is_converted =
+            context == CastContext::Explicit && table_of(&value.expr) != to.user_id();
         let made = match value.expr {
             unknown if value.data_type == DataType::Unknown => self.adopt(unknown, to)?,
             Expr::Row(items) => {
                 Expr::call(stable_cast(to), vec![self.fitted_row(items, to, context)?])
             }
             // The cast of a whole row cuts its strings, as that of a row constructor does.
-            Expr::Function { function, mut args } if function.name == NAMED_RECORD && is_converted => {
+            Expr::Function { function, mut args }
+                if function.name == NAMED_RECORD && is_converted =>
+            {
                 if let Expr::Row(items) = &mut args[0] {
                     args[0] = self.fitted_row(std::mem::take(items), to, context)?;
                 }

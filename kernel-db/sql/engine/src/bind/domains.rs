@@ -122,7 +122,10 @@ impl Binder<'_> {
         let of_column = |depth: usize, place: usize| {
             let tables = &self.scopes.iter().rev().nth(depth)?.tables;
             tables.iter().find_map(|table| {
-                table.declarations.get(place.checked_sub(table.offset)?)?.domain
+                table
+                    .declarations
+                    .get(place.checked_sub(table.offset)?)?
+                    .domain
             })
         };
         let declared = match &value.expr {

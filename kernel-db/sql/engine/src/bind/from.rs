@@ -486,7 +486,11 @@ impl Binder<'_> {
     pub(super) fn target_scope(table: &Table, alias: String, offset: usize) -> ScopeTable {
         ScopeTable {
             table: Some(table.meta.oid),
-            declarations: table.columns.iter().map(crate::plan::Declaration::of).collect(),
+            declarations: table
+                .columns
+                .iter()
+                .map(crate::plan::Declaration::of)
+                .collect(),
             alias,
             columns: table
                 .columns

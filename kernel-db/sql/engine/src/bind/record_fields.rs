@@ -105,7 +105,9 @@ fn of_routine(expr: &Expr) -> Option<Columns> {
         Expr::Routine(call) if call.def.returns.data_type == DataType::Record => {
             Some(call.def.result_columns())
         }
-        Expr::Function { function, args } if function.name.ends_with("_populate_record") || function.name == POPULATE_EACH => {
+        Expr::Function { function, args }
+            if function.name.ends_with("_populate_record") || function.name == POPULATE_EACH =>
+        {
             of_routine(&args[0])
         }
         Expr::Domain(checked) => of_routine(&checked.value),

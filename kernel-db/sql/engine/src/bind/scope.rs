@@ -362,7 +362,8 @@ impl Binder<'_> {
                 .collect();
             with_names(
                 Expr::Row(fields.collect()),
-                Record::describing(columns, table.table).with_modifiers(table.declarations.iter().map(|declared| declared.modifier)),
+                Record::describing(columns, table.table)
+                    .with_modifiers(table.declarations.iter().map(|declared| declared.modifier)),
                 is_joined,
             )
         }))

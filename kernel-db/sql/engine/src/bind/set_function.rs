@@ -39,7 +39,7 @@ impl Binder<'_> {
                         function: RowsFunction::BuiltIn(Arc::new(function)),
                         args,
                         declarations: Vec::new(),
-as_record: false,
+                        as_record: false,
                     })
                 }
             },
@@ -79,7 +79,7 @@ as_record: false,
             args,
             columns: vec![(name.to_string(), data_type)],
             declarations: Vec::new(),
-as_record: false,
+            as_record: false,
         }))
     }
 

@@ -26,7 +26,9 @@ impl Binder<'_> {
         let mut calls = self.calls_in_from(name, args)?;
         let mut is_row = false;
         for call in &mut calls {
-            if let (RowsFunction::Expression, [Expr::Routine(routine)]) = (&call.function, &call.args[..]) {
+            if let (RowsFunction::Expression, [Expr::Routine(routine)]) =
+                (&call.function, &call.args[..])
+            {
                 let fields = routine.def.result_fields(self.catalog)?;
                 call.declarations = fields.iter().map(Declaration::of).collect();
             }

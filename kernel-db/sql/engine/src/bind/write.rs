@@ -205,7 +205,7 @@ impl Binder<'_> {
                 {
                     Some(i) if Self::takes_value(column, targets.overriding)? => {
                         let value = super::Typed::new(Expr::Column(i), types[i]);
-self.assign_given(value, table, column)?
+                        self.assign_given(value, table, column)?
                     }
                     _ => self.column_default(column)?,
                 },

@@ -41,8 +41,11 @@ impl FunctionDef {
     /// The row type of the result. An older function stores only the columns of its table.
     fn row_type(&self, catalog: &Catalog) -> Option<DataType> {
         self.returns.declared.or_else(|| {
-            let mut tables = catalog.tables().filter(|table| self.returns_columns_of(table));
-            let table = tables.find(|table| catalog.functions_returning(table).contains(&self.id))?;
+            let mut tables = catalog
+                .tables()
+                .filter(|table| self.returns_columns_of(table));
+            let table =
+                tables.find(|table| catalog.functions_returning(table).contains(&self.id))?;
             Some(DataType::Composite(table.meta.oid))
         })
     }

@@ -58,7 +58,9 @@ pub(crate) fn compile_function(
         is_row: def.returns.data_type == DataType::Record,
         allows_null: has_rows && def.language == Language::Plpgsql,
     };
-    let domains = def.inputs().map(|arg| arg.domain.unwrap_or(DataType::Unknown));
+    let domains = def
+        .inputs()
+        .map(|arg| arg.domain.unwrap_or(DataType::Unknown));
     let inputs = Vec::from_iter(domains.map(|domain| catalog.value_of_type(domain)));
     let inputs = Declared::all(catalog, &inputs)?;
     let calls_functions = inputs
@@ -104,7 +106,8 @@ impl Declared {
     /// True if a column of the base type with this origin has the declared type.
     fn is_type_of(&self, origin: Origin) -> bool {
         origin.domain == self.domain
-            && (self.domain.is_some() || self.base.modifier_of(origin.type_modifier) == self.modifier)
+            && (self.domain.is_some()
+                || self.base.modifier_of(origin.type_modifier) == self.modifier)
     }
 }
 

@@ -82,7 +82,9 @@ impl RowRules {
         Self {
             table: Arc::clone(table),
             types: table.types(),
-            modifiers: columns.filter_map(|(at, column)| Some((at, column.max_len?))).collect(),
+            modifiers: columns
+                .filter_map(|(at, column)| Some((at, column.max_len?)))
+                .collect(),
             payer: None,
             writer: Default::default(),
             is_merged: false,

@@ -12,7 +12,10 @@ use super::report::problem;
 pub(super) fn problems(catalog: &Catalog, table: &Table, row: &[Value]) -> Vec<Problem> {
     let mut found = Vec::new();
     for (at, (column, value)) in table.columns.iter().zip(row).enumerate() {
-        let Some(modifier) = column.max_len.filter(|modifier| !is_fitted(value, *modifier)) else {
+        let Some(modifier) = column
+            .max_len
+            .filter(|modifier| !is_fitted(value, *modifier))
+        else {
             continue;
         };
         let type_name = column.data_type.name_with(Some(modifier));
@@ -28,7 +31,9 @@ pub(super) fn problems(catalog: &Catalog, table: &Table, row: &[Value]) -> Vec<P
             )
         } else {
             let condition = condition(table, row, at);
-            format!("Choose a smaller value, and run: UPDATE {relation} SET {name} = VALUE WHERE {condition};")
+            format!(
+                "Choose a smaller value, and run: UPDATE {relation} SET {name} = VALUE WHERE {condition};"
+            )
         };
         let detail = format!("The value does not fit the type {type_name}. {repair}");
         found.push(problem(ProblemKind::ForbiddenValue, &column.name, &detail));

@@ -69,7 +69,8 @@ pub fn is_fitted(value: &Value, modifier: u32) -> bool {
             let (precision, scale) = precision_and_scale(modifier);
             // Equality ignores the scale.
             number.scale() == scale && number.length() <= precision
-                || number.scale().max(0) == scale.max(0) && fitted().is_ok_and(|made| made == *value)
+                || number.scale().max(0) == scale.max(0)
+                    && fitted().is_ok_and(|made| made == *value)
         }
         Value::NonFinite(number) => number.is_nan(),
         Value::Array { items, .. } => items.iter().all(|item| is_fitted(item, modifier)),

@@ -10,6 +10,7 @@ mod flaky_bucket;
 mod partial;
 mod refusals;
 pub mod stores;
+mod values;
 
 use crate::site::{Site, tree};
 

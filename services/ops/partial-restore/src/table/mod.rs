@@ -79,7 +79,11 @@ impl Plan {
         if !self.exists {
             protection::of_table(target, source, &self.old.sql, self.restores_access).await?;
         }
-        let oids = if backup.is_of_target { Oids::Shared } else { Oids::Foreign };
+        let oids = if backup.is_of_target {
+            Oids::Shared
+        } else {
+            Oids::Foreign
+        };
         let columns = Columns::read(source, &self.old.sql, oids).await?;
         names::rename(source, target, &self.old, &self.new).await?;
         let rows = if self.exists {

@@ -158,6 +158,7 @@ impl<'p> LateCompiler<'p> {
             None => scope.actor.exempt = own.exempt,
         }
         scope.lends_rows = self.program.scope.lends_rows;
+        scope.is_verbatim = false;
         if scope != *self.scope {
             self.scope = Arc::new(scope);
             self.scopes.reshaped += 1;
