@@ -5,17 +5,23 @@ use std::collections::HashMap;
 use crate::DataType;
 use crate::catalog::FunctionDef;
 
-/// A hidden boolean field of a record variable. Unless it is true, the record is NULL if all its
-/// fields are.
-pub const IS_ROW: &str = "\0row";
+/// A variable whose fields have slots of their own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowFields {
+    /// Their names and slots; none if nothing was assigned to a record yet.
+    pub fields: Vec<(String, usize)>,
+    /// The slot of a boolean. Unless it is true, the variable is NULL.
+    pub mark: Option<usize>,
+    /// The id of the composite type that it was declared with.
+    pub row_type: Option<u32>,
+}
 
 /// What a procedure's name stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Name {
     /// A scalar's slot.
     Slot(usize),
-    /// The slots of a record's fields; none if nothing was assigned to it yet.
-    Row(Vec<usize>),
+    Row(RowFields),
     /// A transition table: its id in `Source::Working`, and the table of its trigger.
     Transition(usize, u32),
 }

@@ -22,7 +22,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
 use kernel_sql_syntax::parser::Syntax;
 
-pub use crate::param_scope::{IS_ROW, Name, ParamScope};
+pub use crate::param_scope::{Name, ParamScope, RowFields};
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,6 +14,7 @@ use crate::{DataType, Value, array};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::variadic_array;
 use kernel_sql_syntax::ident;
+use kernel_sql_types::types::Polymorphic;
 
 /// Built-in functions whose parameters have names. `name=text` gives a default.
 const BUILT_IN: &[(&str, &str)] = &[
@@ -160,13 +161,29 @@ impl Chosen {
         self.positions.iter().map(of).collect()
     }
 
-    /// Replaces a polymorphic function by its instance for arguments of these types.
-    pub fn instantiate(mut self, types: &[DataType], catalog: &Catalog) -> Result<Self> {
-        if self.def.is_polymorphic() {
-            let binding = Binding::of(&self.types(), types);
-            let binding = binding.ok_or_else(|| unknown_function(&self.def.name, types))?;
-            self.def = self.def.instance(binding, catalog)?;
+    /// Replaces a polymorphic function by its instance for arguments of these declared types.
+    pub fn instantiate(mut self, declared: &[DataType], catalog: &Catalog) -> Result<Self> {
+        if !self.def.is_polymorphic() {
+            return Ok(self);
         }
+        let types = Vec::from_iter(declared.iter().map(|of| catalog.base_type(*of)));
+        let binding = Binding::of(&self.types(), &types);
+        let binding = binding.ok_or_else(|| unknown_function(&self.def.name, &types))?;
+        let is_element = |of: DataType| {
+            matches!(
+                of,
+                DataType::Any(Polymorphic::Element | Polymorphic::NonArray)
+            )
+        };
+        let pairs = self.types().into_iter().zip(declared.iter().copied());
+        let mut given = pairs
+            .filter(|(to, of)| is_element(*to) && *of != DataType::Unknown)
+            .map(|(_, of)| of);
+        let first = given.next().filter(|of| matches!(of, DataType::Domain(_)));
+        let domain = first.filter(|first| given.all(|other| other == *first));
+        let args = self.def.args.iter();
+        let domains = Vec::from_iter(args.map(|arg| domain.filter(|_| is_element(arg.data_type))));
+        self.def = self.def.instance(binding, &domains, catalog)?;
         Ok(self)
     }
 }

@@ -506,10 +506,8 @@ impl Binder<'_> {
         } else {
             self.catalog.functions_in(schema, plain)
         };
-        let types = Vec::from_iter(
-            args.iter()
-                .map(|arg| self.catalog.base_type(self.declared_type(arg))),
-        );
+        let declared = Vec::from_iter(args.iter().map(|arg| self.declared_type(arg)));
+        let types = Vec::from_iter(declared.iter().map(|of| self.catalog.base_type(*of)));
         // Only a superuser's function may come before a built-in one. Otherwise any role could
         // change the meaning of a policy or a view by its search path.
         let is_built_in = || {
@@ -528,7 +526,7 @@ impl Binder<'_> {
                 Err(unknown_function(name, &types))
             }
             chosen => chosen
-                .map(|it| it.instantiate(&types, self.catalog))
+                .map(|it| it.instantiate(&declared, self.catalog))
                 .transpose(),
         }
     }

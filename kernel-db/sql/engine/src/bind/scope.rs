@@ -14,7 +14,7 @@ use super::stored_names::with_current_name;
 use super::{Binder, Typed};
 use crate::functions::set::Columns;
 use crate::plan::Expr;
-use crate::prepare::{IS_ROW, Name};
+use crate::prepare::Name;
 use crate::record::Record;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
@@ -241,46 +241,27 @@ impl Binder<'_> {
             Name::Slot(slot) if name.contains('.') => self.record_field(*slot),
             Name::Slot(slot) => Typed::new(Expr::Param(*slot), self.slot_type(*slot)),
             Name::Transition(..) => return None,
-            Name::Row(slots) if slots.is_empty() => {
+            Name::Row(row) if row.fields.is_empty() => {
                 Typed::new(Expr::Const(Value::Null), DataType::Record)
             }
-            Name::Row(slots) => {
-                let fields = slots.iter().map(|slot| self.record_field(*slot).expr);
-                let may_be_null = match self.names.get(&format!("{name}.{IS_ROW}")) {
-                    Some(Name::Slot(slot)) => Expr::IsBool {
-                        expr: Box::new(Expr::Param(*slot)),
+            Name::Row(row) => {
+                let values = row.fields.iter().map(|(_, at)| self.record_field(*at).expr);
+                let may_be_null = match row.mark {
+                    Some(slot) => Expr::IsBool {
+                        expr: Box::new(Expr::Param(slot)),
                         want: true,
                         negated: true,
                     },
-                    _ => Expr::Const(Value::Bool(false)),
+                    None => Expr::Const(Value::Bool(false)),
                 };
-                let types = slots.iter().map(|slot| self.slot_type(*slot));
-                let columns = self
-                    .field_names(name, slots)
-                    .into_iter()
-                    .zip(types)
-                    .collect();
+                let column = |(name, slot): &(String, usize)| (name.clone(), self.slot_type(*slot));
                 with_names_unless(
-                    Expr::Row(fields.collect()),
-                    Record::describing(columns, None),
+                    Expr::Row(values.collect()),
+                    Record::describing(row.fields.iter().map(column).collect(), row.row_type),
                     may_be_null,
                 )
             }
         })
-    }
-
-    /// The names of a record variable's fields, which are known as `record.field`.
-    fn field_names(&self, record: &str, slots: &[usize]) -> Vec<String> {
-        let fields = self
-            .names
-            .iter()
-            .filter_map(|(name, meaning)| match meaning {
-                Name::Slot(slot) => Some((*slot, name.strip_prefix(record)?.strip_prefix('.')?)),
-                Name::Row(_) | Name::Transition(..) => None,
-            });
-        let fields: std::collections::HashMap<_, _> = fields.collect();
-        let name = |slot| fields.get(slot).unwrap_or(&"?column?").to_string();
-        slots.iter().map(name).collect()
     }
 
     /// An unqualified name: a column of the nearest level that has it, or a variable; both is 42702 as in PostgreSQL.
@@ -453,7 +434,7 @@ impl Binder<'_> {
                 return Ok(found);
             }
             (_, Some(variable), _) => return Ok(variable),
-            (_, None, Some(Name::Row(fields))) => match fields.is_empty() {
+            (_, None, Some(Name::Row(row))) => match row.fields.is_empty() {
                 true => Error::new(
                     sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                     format!("record \"{table}\" is not assigned yet"),
@@ -512,8 +493,16 @@ impl Binder<'_> {
             .scopes
             .iter()
             .any(|scope| !matches!(scope.table(&own), Ok(None)));
-        let fields = match self.names.get(&own).filter(|_| !is_hidden)? {
-            Name::Row(slots) => self.field_names(&own, slots),
+        let fields: Vec<String> = match self.names.get(&own).filter(|_| !is_hidden)? {
+            Name::Row(row) => {
+                let names = row.fields.iter().map(|(name, _)| name);
+                // `record.field` reaches only the first of two fields with one name.
+                let distinct = std::collections::HashSet::<_>::from_iter(names.clone());
+                if row.fields.is_empty() || distinct.len() < row.fields.len() {
+                    return None;
+                }
+                names.cloned().collect()
+            }
             Name::Transition(..) => return None,
             Name::Slot(slot) => {
                 let of = self.params[*slot].filter(|own| own.is_composite())?;

@@ -104,6 +104,9 @@ pub struct FunctionDef {
     /// Set in an instance of a polymorphic function.
     #[serde(skip)]
     pub(super) binding: Option<Binding>,
+    /// In an instance, by argument: the domain that the call has given to `anyelement`.
+    #[serde(skip)]
+    pub(crate) argument_domains: Vec<Option<DataType>>,
     #[serde(skip)]
     pub(super) instances: Instances,
     /// The scope of the handle that this copy belongs to; see [`Catalog::callable`].
@@ -183,6 +186,7 @@ impl Clone for FunctionDef {
             options: self.options.clone(),
             trigger: self.trigger.clone(),
             binding: self.binding,
+            argument_domains: self.argument_domains.clone(),
             instances: Instances::default(),
             scope: None,
             compiled: OnceLock::new(),
@@ -213,6 +217,7 @@ impl FunctionDef {
             options: FunctionOptions::default(),
             trigger: None,
             binding: None,
+            argument_domains: Vec::new(),
             instances: Instances::default(),
             scope: None,
             compiled: OnceLock::new(),
@@ -318,7 +323,9 @@ impl FunctionDef {
         let dropped = || no_function(&self.name);
         let def = catalog.callable(def.ok_or_else(dropped)?);
         match self.binding {
-            Some(binding) => def.instance(binding, &catalog).map(Some),
+            Some(binding) => def
+                .instance(binding, &self.argument_domains, &catalog)
+                .map(Some),
             None => Ok(Some(def)),
         }
     }

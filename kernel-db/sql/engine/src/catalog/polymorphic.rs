@@ -59,13 +59,20 @@ impl FunctionDef {
             .detail("A polymorphic result needs a polymorphic argument of its family."))
     }
 
-    pub(crate) fn instance(&self, binding: Binding, catalog: &Catalog) -> Result<Arc<Self>> {
+    pub(crate) fn instance(
+        &self,
+        binding: Binding,
+        domains: &[Option<DataType>],
+        catalog: &Catalog,
+    ) -> Result<Arc<Self>> {
         let mut all = self
             .instances
             .0
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if let Some(found) = all.iter().find(|def| def.binding == Some(binding)) {
+        let is_same =
+            |def: &&Arc<Self>| def.binding == Some(binding) && def.argument_domains == domains;
+        if let Some(found) = all.iter().find(is_same) {
             return Ok(Arc::clone(found));
         }
         let actual = |declared: DataType| match binding.actual(declared, DataType::Unknown)? {
@@ -76,6 +83,7 @@ impl FunctionDef {
         };
         let mut def = self.in_same_scope();
         def.binding = Some(binding);
+        def.argument_domains = domains.to_vec();
         for arg in &mut def.args {
             arg.data_type = actual(arg.data_type)?;
         }

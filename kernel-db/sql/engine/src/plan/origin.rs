@@ -45,15 +45,6 @@ fn place_of(expr: &Expr) -> Option<usize> {
 }
 
 fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> {
-    let QueryBody::Select {
-        steps,
-        grouping,
-        project,
-        ..
-    } = &query.body
-    else {
-        return None;
-    };
     match project.get(index)? {
         Expr::Cast {
             to,

@@ -1,6 +1,7 @@
 //! What a procedure compiles to: a tree of statements over the slots of one frame.
 
 use super::compile::{LateBody, LateProgram};
+use super::field::Field;
 use super::scope::Variable;
 use crate::prepare::{Prepared, PreparedExpr};
 use crate::{DataType, Value};
@@ -50,29 +51,78 @@ pub struct Value1 {
 pub struct Place {
     pub slot: usize,
     pub convert: Option<DataType>,
-    /// varchar(n).
+    /// The modifier of its type.
     pub max_len: Option<u32>,
     /// Name of a variable that refuses NULL.
     pub not_null: Option<String>,
     pub typing: Option<std::sync::Arc<Typing>>,
 }
 
-/// What a store needs if the target has a domain, or is a field of a composite variable.
+impl Place {
+    /// A slot that takes its values as they are.
+    pub fn plain(slot: usize) -> Self {
+        Self {
+            slot,
+            convert: None,
+            max_len: None,
+            not_null: None,
+            typing: None,
+        }
+    }
+}
+
+/// Where the columns of a row go.
+#[derive(Debug)]
+pub enum RowTarget {
+    /// Variables that take one column each, one after another.
+    List(Vec<Place>),
+    /// A variable of type `record`. Its mark gets the number of the shape.
+    Record {
+        slots: Vec<usize>,
+        mark: usize,
+        shape: usize,
+    },
+    /// A variable with the row type of a table.
+    Row { fields: Vec<Place>, mark: usize },
+    /// A variable that holds a composite value in one slot.
+    Composite {
+        fields: Vec<Place>,
+        variable: Place,
+        empty: crate::record::Record,
+    },
+}
+
+impl RowTarget {
+    #[inline]
+    pub fn width(&self) -> usize {
+        match self {
+            Self::Record { slots, .. } => slots.len(),
+            Self::List(fields) | Self::Row { fields, .. } | Self::Composite { fields, .. } => {
+                fields.len()
+            }
+        }
+    }
+}
+
+/// What a store needs if the target has a domain, or is a field of a row or of a composite variable.
 #[derive(Debug)]
 pub struct Typing {
     pub check: crate::plan::DomainCheck,
     /// The field's index, the variable or field that contains it, and the value that replaces a NULL there.
     pub within: Option<(usize, Place, crate::record::Record)>,
+    /// The mark of the row variable that the store makes other than NULL.
+    pub row_mark: Option<usize>,
 }
 
 #[derive(Debug)]
 pub enum Code {
     Block(Box<BlockCode>),
     Assign(Place, Value1),
-    /// The first row of the query to the fields of a record; NULLs if there is no row, or no query.
-    AssignRow {
-        query: Option<Prepared>,
-        into: Vec<Place>,
+    AssignRow(Value1, Box<RowTarget>),
+    /// One statement, compiled for each shape that the record with this mark can have.
+    ByShape {
+        mark: usize,
+        variants: Vec<(usize, Vec<Code>)>,
     },
     AssignElement(Box<ElementCode>),
     /// With the slot that holds the name of the cursor.
@@ -98,7 +148,7 @@ pub enum Code {
     ForQuery {
         target: Target,
         query: Prepared,
-        into: Vec<Place>,
+        into: RowTarget,
         body: Vec<Code>,
     },
     Leave {
@@ -107,6 +157,8 @@ pub enum Code {
         when: Option<PreparedExpr>,
     },
     Return(Option<Value1>),
+    /// RETURN of a row that does not fit the result. Unless it is NULL, the call ends with the error.
+    ReturnMismatch(Value1, Error),
     ReturnNext(NextRow),
     ReturnQuery(Prepared),
     Raise(Box<RaiseCode>),
@@ -167,7 +219,7 @@ pub struct OpenCode {
 
 #[derive(Debug)]
 pub enum CursorSource {
-    Static(Box<Prepared>),
+    Static(Box<Prepared>, Vec<Field>),
     Dynamic(Box<ExecuteCode>),
 }
 
@@ -191,7 +243,7 @@ pub enum Destination {
 pub struct ForeachCode {
     pub target: Target,
     /// One for the element, or one for each of its fields.
-    pub places: Vec<Place>,
+    pub places: RowTarget,
     pub spreads: bool,
     pub slice: usize,
     pub array: PreparedExpr,
@@ -224,7 +276,7 @@ pub struct IntoCode {
     pub strict: bool,
     /// More than one row is an error even without STRICT: INSERT, UPDATE, DELETE.
     pub single: bool,
-    pub places: Vec<Place>,
+    pub places: RowTarget,
 }
 
 #[derive(Debug)]

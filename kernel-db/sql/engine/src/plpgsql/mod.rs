@@ -4,13 +4,15 @@
 //! looks nothing up by name. The SQL statements' routes tell whether the whole procedure stays in the partition of one
 //! of its arguments.
 //!
-//! What differs from PostgreSQL on purpose: a record variable has the fields of the textually latest statement that
-//! filled it, known when the procedure is compiled, and a field keeps one type throughout. A procedure with DDL or
-//! EXECUTE is compiled as it runs (`compile/late.rs`). Left out: cursors and transaction control.
+//! A record variable has the fields of the assignment that ran last. Where several can reach a statement, the run picks
+//! one of its variants (`compile/variants.rs`). A procedure with DDL, EXECUTE or a cursor is compiled as it runs
+//! (`compile/late.rs`). Left out: transaction control.
 
+mod assignments;
 mod code;
 mod compile;
 mod extra_checks;
+mod field;
 mod run;
 mod scope;
 

@@ -2,7 +2,8 @@
 
 use super::Compiler;
 use crate::DataType;
-use crate::plpgsql::code::{Code, ElementCode, ForeachCode};
+use crate::plpgsql::assignments::UNASSIGNED;
+use crate::plpgsql::code::{Code, ElementCode, ForeachCode, RowTarget};
 use crate::plpgsql::scope::Variable;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::plpgsql::ast::{Foreach, Fragment, Name};
@@ -18,7 +19,7 @@ impl Compiler<'_> {
         };
         let (places, spreads) = match (&foreach.targets[..], self.target(&foreach.targets[0])?) {
             ([_], Variable::Scalar(slot)) => {
-                let is_array = self.scopes.slots[slot].data_type.element().is_some();
+                let is_array = self.scopes.slots[slot].of.base.element().is_some();
                 let from = match (foreach.slice, is_array) {
                     (0, false) => element,
                     (1.., true) => array.data_type,
@@ -30,15 +31,19 @@ impl Compiler<'_> {
                             .mismatch("FOREACH ... SLICE loop variable must be of an array type");
                     }
                 };
-                (vec![self.place(slot, from)], false)
+                (RowTarget::List(vec![self.place(slot, from)]), false)
             }
-            (targets, _) if element.is_composite() && foreach.slice == 0 => {
-                let fields = self.catalog.fields(element)?.into_iter();
-                let columns = Vec::from_iter(fields.map(|(_, own)| crate::prepare::Column {
-                    name: own.name.clone(),
-                    data_type: own.data_type,
-                }));
-                (self.row_places(targets, &columns)?, true)
+            (names, first) if element.is_composite() && foreach.slice == 0 => {
+                let targets = self.row_targets(names)?;
+                let fields = self.fields_of_type(element)?;
+                let into = self.scopes.places(&targets, &fields)?;
+                // The array may be empty, and an element may be NULL.
+                if let (Variable::Record(record), RowTarget::Record { shape, .. }) = (first, &into)
+                {
+                    self.scopes.assignments.may_assign(record, UNASSIGNED);
+                    self.scopes.assignments.may_assign(record, *shape);
+                }
+                (into, true)
             }
             _ => {
                 return Err(Error::unsupported(
@@ -67,7 +72,7 @@ impl Compiler<'_> {
         let Variable::Scalar(slot) = self.target(target)? else {
             return self.mismatch("cannot subscript type record");
         };
-        let data_type = self.scopes.slots[slot].data_type;
+        let data_type = self.scopes.slots[slot].of.base;
         let Some(element) = data_type.element() else {
             if data_type == DataType::Jsonb {
                 return Err(Error::unsupported("assignment to a subscript of jsonb"));

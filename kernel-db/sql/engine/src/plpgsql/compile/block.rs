@@ -3,26 +3,31 @@
 use super::{Compiler, Enclosing};
 use crate::DataType;
 use crate::catalog::Relation;
+use crate::plpgsql::assignments::Start;
 use crate::plpgsql::code::{BlockCode, Code, HandlerCode, Place, Value1};
+use crate::plpgsql::field::{Field, FullType};
 use crate::plpgsql::scope::Variable;
-use crate::prepare::Column;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_type;
 use kernel_sql_syntax::plpgsql::ast::{
-    Block, Declaration, DeclarationKind, Fragment, Handler, Name, TypeName,
+    Block, Declaration, DeclarationKind, Fragment, Handler, Name, Statement, StatementKind,
+    TypeName,
 };
 use kernel_sql_types::errors::{no_column_in, no_parameter, no_relation, no_type};
 
 /// What a variable is declared as.
 enum Declared {
-    /// The type may be a domain.
-    Scalar(DataType, Option<u32>),
+    Scalar(FullType),
     Record,
-    Row(Vec<Column>),
+    /// With the id of the composite type, if the relation has one.
+    Row(Vec<Field>, Option<u32>),
 }
 
 impl Compiler<'_> {
     pub(super) fn block(&mut self, block: &Block) -> Result<Code> {
+        if let Some(nested) = without_record_default(block) {
+            return self.block(&nested);
+        }
         let target = self.new_target();
         self.scopes.push(block.label.clone());
         let mut variables = Vec::with_capacity(block.declarations.len());
@@ -34,8 +39,12 @@ impl Compiler<'_> {
             target,
             is_loop: false,
         });
+        let start = self.scopes.assignments.start();
         let body = self.statements(&block.body)?;
-        let (state, message, handlers) = self.handlers(&block.handlers)?;
+        let (state, message, handlers) = self.handlers(&block.handlers, &start)?;
+        if block.label.is_some() {
+            self.scopes.assignments.widen(&start);
+        }
         self.enclosing.pop();
         self.scopes.pop();
         Ok(Code::Block(Box::new(BlockCode {
@@ -77,43 +86,38 @@ impl Compiler<'_> {
             (TypeName::Sql(fragment), Some(_)) => self.scalar_type(fragment.text.trim())?,
             _ => self.declared(of)?,
         };
-        match declared {
-            Declared::Scalar(declared, max_len) => {
-                let data_type = self.catalog.base_type(declared);
+        let declared = match (declared, default) {
+            (Declared::Row(_, Some(id)), Some(_)) => {
+                Declared::Scalar(FullType::plain(DataType::Composite(id)))
+            }
+            (declared, _) => declared,
+        };
+        let record = match declared {
+            Declared::Scalar(of) => {
                 // The default sees what was declared before, not the variable itself.
                 let value = default
                     .as_ref()
-                    .map(|d| self.value(d, data_type))
+                    .map(|value| self.fitted_value(value, of.base, of.modifier))
                     .transpose()?;
-                let slot = self.scopes.declare(name, data_type, *constant)?;
-                self.scopes.slots[slot].max_len = max_len;
-                self.constrain(slot, declared)?;
+                let slot = self.variable(name, of, *constant)?;
                 self.scopes.slots[slot].not_null = not_null.then(|| name.clone());
-                out.push((self.place(slot, data_type), value));
+                out.push((self.place(slot, of.base), value));
+                return Ok(());
             }
-            Declared::Record | Declared::Row(_) if default.is_some() => {
-                return Err(Error::unsupported("a default of a record variable"));
+            Declared::Record | Declared::Row(..) if default.is_some() => {
+                return Err(Error::unsupported("this default of a record variable"));
             }
-            Declared::Record => {
-                self.scopes.declare_record(name)?;
+            Declared::Record => self.scopes.declare_record(name)?,
+            Declared::Row(fields, row_type) => {
+                let shape = self.scopes.row_shape(&fields)?;
+                self.scopes.declare_row(name, shape, row_type)?
             }
-            Declared::Row(columns) => {
-                let base = |own: &Column| Column {
-                    name: own.name.clone(),
-                    data_type: self.catalog.base_type(own.data_type),
-                };
-                let fields = Vec::from_iter(columns.iter().map(base));
-                let record = self.scopes.declare_record(name)?;
-                let slots = self.scopes.shape(record, &fields)?;
-                self.scopes.fix(record);
-                for (slot, column) in slots.into_iter().zip(&columns) {
-                    out.push((self.place(slot, self.scopes.slots[slot].data_type), None));
-                    // A query without a row stores NULL in each field.
-                    if !self.catalog.refuses_null(column.data_type) {
-                        self.constrain(slot, column.data_type)?;
-                    }
-                }
-            }
+        };
+        // A call starts with NULL in these slots, and only a loop enters a block again.
+        if self.enclosing.iter().any(|outer| outer.is_loop) {
+            let mut slots = self.scopes.record_slots(record);
+            slots.push(self.scopes.mark(record));
+            out.extend(slots.into_iter().map(|slot| (Place::plain(slot), None)));
         }
         Ok(())
     }
@@ -147,9 +151,9 @@ impl Compiler<'_> {
     }
 
     /// The type of a cursor's parameter.
-    pub(super) fn parameter_type(&self, of: &TypeName) -> Result<DataType> {
+    pub(super) fn parameter_type(&self, of: &TypeName) -> Result<FullType> {
         match self.declared(of)? {
-            Declared::Scalar(declared, _) => Ok(self.catalog.base_type(declared)),
+            Declared::Scalar(of) => Ok(of),
             _ => Err(Error::unsupported("a record as the parameter of a cursor")),
         }
     }
@@ -158,11 +162,10 @@ impl Compiler<'_> {
         match of {
             TypeName::Record => Ok(Declared::Record),
             TypeName::Sql(fragment) => self.sql_type(fragment),
-            TypeName::RowOf(name) => Ok(Declared::Row(self.columns_of(name)?)),
+            TypeName::RowOf(name) => self.row_of(name),
             TypeName::SameAs(name) => {
                 if let Some((Variable::Scalar(slot), _)) = self.scopes.resolve(name) {
-                    let slot = &self.scopes.slots[slot];
-                    return Ok(Declared::Scalar(slot.data_type, slot.max_len));
+                    return Ok(Declared::Scalar(self.scopes.slots[slot].of));
                 }
                 let (column, table) = name
                     .split_last()
@@ -173,10 +176,10 @@ impl Compiler<'_> {
                         format!("variable \"{column}\" does not exist"),
                     ));
                 }
-                let columns = self.columns_of(&table.to_vec())?;
+                let (columns, _) = self.columns_of(&table.to_vec())?;
                 let found = columns.iter().find(|c| c.name == *column);
                 let missing = || no_column_in(column, &table.join("."));
-                Ok(Declared::Scalar(found.ok_or_else(missing)?.data_type, None))
+                Ok(Declared::Scalar(found.ok_or_else(missing)?.of))
             }
         }
     }
@@ -189,7 +192,7 @@ impl Compiler<'_> {
             .all(|c| c.is_alphanumeric() || c == '_' || c == '.');
         if words && DataType::from_name(text).is_none() {
             let name: Name = text.to_lowercase().split('.').map(str::to_string).collect();
-            if let Ok(columns) = self.columns_of(&name)
+            if let Ok(row) = self.row_of(&name)
                 && self
                     .catalog
                     .table(
@@ -198,7 +201,7 @@ impl Compiler<'_> {
                     )
                     .is_some()
             {
-                return Ok(Declared::Row(columns));
+                return Ok(row);
             }
         }
         self.scalar_type(text)
@@ -208,10 +211,17 @@ impl Compiler<'_> {
         let column = self
             .catalog
             .column_of_type("", &parse_type(text).ok_or_else(|| no_type(text))?)?;
-        Ok(Declared::Scalar(column.declared_type(), column.max_len))
+        Ok(Declared::Scalar(FullType::of(&column)))
     }
 
-    fn columns_of(&self, name: &Name) -> Result<Vec<Column>> {
+    fn row_of(&self, name: &Name) -> Result<Declared> {
+        let (fields, id) = self.columns_of(name)?;
+        let has_type = self.catalog.type_object(DataType::Composite(id)).is_some();
+        Ok(Declared::Row(fields, has_type.then_some(id)))
+    }
+
+    /// The columns of a relation, and its id.
+    fn columns_of(&self, name: &Name) -> Result<(Vec<Field>, u32)> {
         let (table, schema) = match name.as_slice() {
             [table] => (table, None),
             [schema, table] => (table, Some(schema.as_str())),
@@ -222,23 +232,23 @@ impl Compiler<'_> {
                 )));
             }
         };
-        let columns = match self.catalog.relation(schema, table) {
-            Some(Relation::Table(table)) => table.visible_columns().iter().collect(),
-            Some(Relation::View(view)) => view.columns.iter().collect(),
-            Some(Relation::Composite(def)) => Vec::from_iter(def.fields.iter().flatten()),
+        let (columns, id) = match self.catalog.relation(schema, table) {
+            Some(Relation::Table(table)) => {
+                (Vec::from_iter(table.visible_columns()), table.meta.oid)
+            }
+            Some(Relation::View(view)) => (view.columns.iter().collect(), view.meta.oid),
+            Some(Relation::Composite(def)) => (def.fields.iter().flatten().collect(), def.meta.oid),
             _ => return Err(no_relation(&name.join("."))),
         };
-        Ok(columns
-            .into_iter()
-            .map(|c| Column {
-                name: c.name.clone(),
-                data_type: c.declared_type(),
-            })
-            .collect())
+        Ok((columns.into_iter().map(Field::of).collect(), id))
     }
 
     /// Slots of SQLSTATE and SQLERRM, and the handlers, which see these two.
-    fn handlers(&mut self, handlers: &[Handler]) -> Result<(usize, usize, Vec<HandlerCode>)> {
+    fn handlers(
+        &mut self,
+        handlers: &[Handler],
+        start: &Start,
+    ) -> Result<(usize, usize, Vec<HandlerCode>)> {
         if handlers.is_empty() {
             return Ok((0, 0, Vec::new()));
         }
@@ -247,14 +257,62 @@ impl Compiler<'_> {
         let message = self.scopes.declare("sqlerrm", DataType::Text, true)?;
         self.handling += 1;
         let mut codes = Vec::with_capacity(handlers.len());
+        let mut ends = self.scopes.assignments.end_path();
+        self.scopes.assignments.widen(start);
+        let failed = self.scopes.assignments.start();
         for handler in handlers {
+            self.scopes.assignments.restart(&failed);
             codes.push(HandlerCode {
                 conditions: handler.conditions.clone(),
                 body: self.statements(&handler.body)?,
             });
+            ends.join(self.scopes.assignments.end_path());
         }
+        self.scopes.assignments.join(ends);
         self.handling -= 1;
         self.scopes.pop();
         Ok((state, message, codes))
     }
+}
+
+/// Turns the first default of a record into an assignment, and all that follows into an inner block.
+/// Later declarations can then depend on the record's shape.
+fn without_record_default(block: &Block) -> Option<Block> {
+    let mut declarations = block.declarations.iter().enumerate();
+    let (at, value) = declarations.find_map(|(at, declaration)| match &declaration.kind {
+        DeclarationKind::Variable {
+            of: TypeName::Record,
+            constant: false,
+            not_null: false,
+            default: Some(value),
+        } => Some((at, value.clone())),
+        _ => None,
+    })?;
+    // The default must not see the variable.
+    let hidden = format!("\0{}", block.declarations[at].name);
+    let mut inner = block.clone();
+    let mut declarations = Vec::from_iter(inner.declarations.drain(..at));
+    inner.declarations[0].kind = DeclarationKind::Alias(vec![hidden.clone()]);
+    declarations.push(Declaration {
+        name: hidden.clone(),
+        kind: DeclarationKind::Variable {
+            of: TypeName::Record,
+            constant: false,
+            not_null: false,
+            default: None,
+        },
+    });
+    let target = vec![hidden];
+    let body = [
+        StatementKind::Assign { target, value },
+        StatementKind::Block(inner),
+    ];
+    Some(Block {
+        label: block.label.clone(),
+        columns_win: block.columns_win,
+        is_dynamic: block.is_dynamic,
+        declarations,
+        body: body.map(|kind| Statement { kind, span: 0..0 }).into(),
+        handlers: Vec::new(),
+    })
 }

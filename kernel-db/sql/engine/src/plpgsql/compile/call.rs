@@ -25,7 +25,7 @@ fn variable(argument: &Expr) -> Option<Name> {
 
 impl Compiler<'_> {
     pub(super) fn call(&mut self, text: &Fragment) -> Result<Code> {
-        let statement = self.prepare(text)?;
+        let (statement, columns) = self.prepare_rows(text)?;
         if !statement.returns_rows() {
             return self.sql(text, None);
         }
@@ -55,7 +55,7 @@ impl Compiler<'_> {
         let into = Some(IntoCode {
             strict: false,
             single: true,
-            places: self.scopes.places(&targets, &statement.columns)?,
+            places: self.scopes.list(&targets, &columns)?,
         });
         Ok(Code::Sql { statement, into })
     }

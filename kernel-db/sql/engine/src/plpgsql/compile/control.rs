@@ -2,25 +2,51 @@
 
 use super::{Compiler, Enclosing};
 use crate::DataType;
+use crate::plpgsql::assignments::Reaching;
 use crate::plpgsql::code::{Code, ForRangeCode};
 use crate::prepare::PreparedExpr;
 use kernel_base::error::{Error, Result};
-use kernel_sql_syntax::plpgsql::ast::{ForRange, Fragment, Name, Statement};
+use kernel_sql_syntax::plpgsql::ast::{ForRange, Fragment, Name, Statement, StatementKind};
 use kernel_sql_syntax::plpgsql::syntax_error;
 
 type Arm = (Fragment, Vec<Statement>);
+
+/// The arms of IF or CASE, and what runs if none of their conditions holds.
+type Branches = (Vec<(PreparedExpr, Vec<Code>)>, Option<Vec<Code>>);
 
 impl Compiler<'_> {
     pub(super) fn condition(&mut self, fragment: &Fragment) -> Result<PreparedExpr> {
         self.expr(fragment, Some(DataType::Bool))
     }
 
-    pub(super) fn arms(&mut self, arms: &[Arm]) -> Result<Vec<(PreparedExpr, Vec<Code>)>> {
+    pub(super) fn branches(
+        &mut self,
+        arms: &[Arm],
+        otherwise: Option<&Vec<Statement>>,
+    ) -> Result<Branches> {
+        let start = self.scopes.assignments.start();
+        let mut ends = Reaching::unreachable();
         let mut codes = Vec::with_capacity(arms.len());
         for (condition, body) in arms {
-            codes.push((self.condition(condition)?, self.statements(body)?));
+            let condition = match self.condition(condition) {
+                // An earlier arm may keep the run from this condition.
+                Err(error) if self.deferred => {
+                    let failure = self.failure(error);
+                    self.scopes.assignments.join(ends);
+                    return Ok((codes, Some(vec![failure])));
+                }
+                condition => condition?,
+            };
+            codes.push((condition, self.statements(body)?));
+            ends.join(self.scopes.assignments.end_path());
+            self.scopes.assignments.restart(&start);
         }
-        Ok(codes)
+        let otherwise = otherwise.map(|body| self.statements(body)).transpose()?;
+        if otherwise.is_none() {
+            self.scopes.assignments.end_path();
+        }
+        self.scopes.assignments.join(ends);
+        Ok((codes, otherwise))
     }
 
     /// With an operand, each arm's list of values becomes `operand IN (list)` over a variable that holds the operand.
@@ -31,8 +57,7 @@ impl Compiler<'_> {
         otherwise: &Option<Vec<Statement>>,
     ) -> Result<Code> {
         let Some(fragment) = operand else {
-            let arms = self.arms(arms)?;
-            let otherwise = otherwise.as_ref().map(|s| self.statements(s)).transpose()?;
+            let (arms, otherwise) = self.branches(arms, otherwise.as_ref())?;
             return Ok(Code::Case {
                 operand: None,
                 arms,
@@ -54,8 +79,7 @@ impl Compiler<'_> {
                 body.clone(),
             ));
         }
-        let arms = self.arms(&tests)?;
-        let otherwise = otherwise.as_ref().map(|s| self.statements(s)).transpose()?;
+        let (arms, otherwise) = self.branches(&tests, otherwise.as_ref())?;
         self.scopes.pop();
         Ok(Code::Case {
             operand: Some((slot, expr)),
@@ -76,7 +100,7 @@ impl Compiler<'_> {
             target,
             is_loop: true,
         });
-        let body = self.statements(body);
+        let body = self.repeated(body);
         self.enclosing.pop();
         Ok((target, body?))
     }
@@ -87,6 +111,23 @@ impl Compiler<'_> {
         condition: Option<&Fragment>,
         body: &[Statement],
     ) -> Result<Code> {
+        // The body may give a record other fields, so such a condition becomes its first statement.
+        if let Some(condition) = condition
+            && !self.scopes.records_named_in(&condition.text).is_empty()
+        {
+            let made_up = |kind| Statement { kind, span: 0..0 };
+            let exit = StatementKind::Leave {
+                again: false,
+                label: None,
+                when: None,
+            };
+            let mut statements = vec![made_up(StatementKind::If {
+                arms: vec![(condition.clone(), Vec::new())],
+                otherwise: vec![made_up(exit)],
+            })];
+            statements.extend_from_slice(body);
+            return self.plain_loop(label, None, &statements);
+        }
         let condition = condition.map(|c| self.condition(c)).transpose()?;
         let (target, body) = self.loop_body(label, body)?;
         Ok(Code::Loop {
@@ -129,11 +170,11 @@ impl Compiler<'_> {
         query: &Fragment,
         body: &[Statement],
     ) -> Result<Code> {
-        let query = self.prepare(query)?;
+        let (query, columns) = self.prepare_rows(query)?;
         if query.columns.is_empty() {
             return Err(Error::syntax("FOR needs a query that returns rows"));
         }
-        let into = self.row_places(targets, &query.columns)?;
+        let into = self.row_places(targets, &columns)?;
         let (target, body) = self.loop_body(label, body)?;
         Ok(Code::ForQuery {
             target,

@@ -23,7 +23,7 @@ impl Compiler<'_> {
         self.scopes.push(Some(name.to_owned()));
         let mut parameters = Vec::new();
         for (name, of) in &cursor.parameters {
-            let slot = self.scopes.declare(name, self.parameter_type(of)?, false)?;
+            let slot = self.variable(name, self.parameter_type(of)?, false)?;
             parameters.push((name.clone(), slot));
         }
         let declared = DeclaredCursor {
@@ -47,7 +47,7 @@ impl Compiler<'_> {
         let shown = name.join(".");
         let slot = match self.scopes.resolve(name) {
             Some((Variable::Scalar(slot), _))
-                if self.scopes.slots[slot].data_type == DataType::Text =>
+                if self.scopes.slots[slot].of.base == DataType::Text =>
             {
                 slot
             }
@@ -113,9 +113,9 @@ impl Compiler<'_> {
     fn cursor_source(&mut self, query: &CursorQuery) -> Result<CursorSource> {
         match query {
             CursorQuery::Dynamic(execute) => Ok(CursorSource::Dynamic(self.execute_code(execute)?)),
-            CursorQuery::Static(query) => match self.prepare(query)? {
-                query if query.returns_rows() && query.kind != Kind::Do => {
-                    Ok(CursorSource::Static(Box::new(query)))
+            CursorQuery::Static(query) => match self.prepare_rows(query)? {
+                (query, columns) if query.returns_rows() && query.kind != Kind::Do => {
+                    Ok(CursorSource::Static(Box::new(query), columns))
                 }
                 _ => {
                     let message = "cannot open this command as a cursor";
@@ -145,7 +145,7 @@ impl Compiler<'_> {
             let found = named.or(given.get(position).filter(|(name, _)| name.is_none()));
             let (_, value) =
                 found.ok_or_else(|| wrong(&format!("needs the argument \"{parameter}\"")))?;
-            let data_type = self.scopes.slots[*slot].data_type;
+            let data_type = self.scopes.slots[*slot].of.base;
             arguments.push((self.place(*slot, data_type), self.value(value, data_type)?));
         }
         let levels = std::mem::replace(&mut self.scopes.levels, cursor.levels);

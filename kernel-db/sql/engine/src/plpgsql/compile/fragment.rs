@@ -6,6 +6,7 @@ use super::Compiler;
 use crate::DataType;
 use crate::bind::spelled_out;
 use crate::plpgsql::code::{Place, Value1};
+use crate::plpgsql::field::{Field, result_fields};
 use crate::prepare::{self, Kind, Prepared, PreparedExpr};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser;
@@ -14,6 +15,12 @@ use kernel_sql_syntax::plpgsql::ast::Fragment;
 impl Compiler<'_> {
     /// A SELECT, INSERT, UPDATE, DELETE or DDL statement.
     pub(super) fn prepare(&mut self, fragment: &Fragment) -> Result<Prepared> {
+        Ok(self.prepare_rows(fragment)?.0)
+    }
+
+    /// As `prepare`, with the columns of the result.
+    pub(super) fn prepare_rows(&mut self, fragment: &Fragment) -> Result<(Prepared, Vec<Field>)> {
+        self.read_records(fragment)?;
         let located = |error| self.locate(error, fragment);
         let statements = parser::parse_many(&fragment.text).map_err(located)?;
         let [(statement, text)] = statements.as_slice() else {
@@ -32,7 +39,9 @@ impl Compiler<'_> {
             return Err(Error::unsupported(what));
         }
         self.note(prepared.routing(), prepared.writes());
-        Ok(prepared)
+        let variable = |slot: usize| self.scopes.slots.get(slot).map(|slot| slot.of);
+        let columns = result_fields(&prepared, statement, &variable);
+        Ok((prepared, columns))
     }
 
     /// An expression of any type.
@@ -51,6 +60,7 @@ impl Compiler<'_> {
         fragment: &Fragment,
         want: Option<DataType>,
     ) -> Result<PreparedExpr> {
+        self.read_records(fragment)?;
         let prepared = prepare::prepare_expr(self.catalog, expr, &self.scopes.params(), want);
         self.deferred = prepared.is_err();
         let prepared = prepared.map_err(|e| self.locate(e, fragment))?;

@@ -3,15 +3,17 @@
 //! DDL changes what names mean, and EXECUTE decides at run time which fields a record has. A
 //! procedure that may do either is compiled statement by statement, during each call. A nested list
 //! of statements compiles to a [`LateBody`]. Each result is reused within the call for as long as
-//! the catalogue objects that it uses and the fields of all records stay the same.
+//! the catalogue objects that it uses and the shapes of its records stay the same.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{Compiler, Enclosing};
 use crate::catalog::{Catalog, Dependencies, FunctionDef, NameScope};
-use crate::plpgsql::code::{Code, Place, ResultShape, Target};
+use crate::plpgsql::assignments::Assignment;
+use crate::plpgsql::code::{Code, ResultShape, RowTarget, Target};
+use crate::plpgsql::field::Field;
 use crate::plpgsql::scope::{Level, Scopes, Variable};
-use crate::prepare::{Column, ParamScope};
+use crate::prepare::ParamScope;
 use crate::settings::name_scope;
 use crate::{DataType, Value};
 use kernel_base::context::Context;
@@ -43,8 +45,10 @@ pub struct LateBody {
 struct Compiled {
     code: Option<Arc<Code>>,
     dependencies: Dependencies,
-    /// `Scopes::reshaped` before it was compiled.
-    reshaped: u64,
+    /// `Scopes::renamed` before it was compiled.
+    renamed: u64,
+    /// The shapes that it was compiled for.
+    shapes: Vec<Assignment>,
 }
 
 impl LateBody {
@@ -112,7 +116,7 @@ impl<'p> LateCompiler<'p> {
     /// Copies the fields of each argument of type `record` to new slots at the end of `frame`.
     pub fn unpack_arguments(&mut self, frame: &mut Vec<Value>) -> Result<()> {
         for slot in self.scopes.positional.clone() {
-            let record = match (&frame[slot], self.scopes.slots[slot].data_type) {
+            let record = match (&frame[slot], self.scopes.slots[slot].of.base) {
                 (Value::Record(record), DataType::Record) => record.clone(),
                 _ => continue,
             };
@@ -161,7 +165,7 @@ impl<'p> LateCompiler<'p> {
         scope.is_verbatim = false;
         if scope != *self.scope {
             self.scope = Arc::new(scope);
-            self.scopes.reshaped += 1;
+            self.scopes.renamed += 1;
         }
     }
 
@@ -176,12 +180,15 @@ impl<'p> LateCompiler<'p> {
         catalog: &Arc<Catalog>,
         body: &LateBody,
         n: usize,
+        frame: &[Value],
     ) -> Result<Option<Arc<Code>>> {
         let (statement, cache) = &body.statements[n];
         let mut cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
-        let reshaped = self.scopes.reshaped;
+        let renamed = self.scopes.renamed;
+        let holds = |it: &Assignment| self.scopes.shape_in(it.record, frame) == it.shape;
         if let Some(cached) = &*cache
-            && cached.reshaped == reshaped
+            && cached.shapes.iter().all(holds)
+            && cached.renamed == renamed
             && cached.dependencies.hold_in(catalog)
         {
             return Ok(cached.code.clone());
@@ -189,6 +196,7 @@ impl<'p> LateCompiler<'p> {
         let catalog = self.scoped(catalog);
         let mut compiler = Compiler::new(&catalog, &self.program.def);
         compiler.scopes = std::mem::take(&mut self.scopes);
+        let records = compiler.scopes.follow(frame);
         compiler.scopes.levels.clone_from(&body.levels);
         compiler.enclosing.clone_from(&body.enclosing);
         compiler.outs.clone_from(&self.program.outs);
@@ -198,22 +206,26 @@ impl<'p> LateCompiler<'p> {
         let (code, dependencies) = Dependencies::record(&catalog, compile);
         (self.scopes, self.targets) = (compiler.scopes, compiler.targets);
         let code = code?.map(Arc::new);
+        let mut shapes = self.scopes.assignments.relied_on();
+        // A record that the statement declares starts anew at each run.
+        shapes.retain(|it| it.record < records);
         *cache = Some(Compiled {
             code: code.clone(),
             dependencies,
-            reshaped,
+            renamed,
+            shapes,
         });
         Ok(code)
     }
 
     /// Where the columns of a row that EXECUTE has produced go.
-    pub fn places(&mut self, targets: &[Variable], columns: &[Column]) -> Result<Vec<Place>> {
+    pub fn places(&mut self, targets: &[Variable], columns: &[Field]) -> Result<RowTarget> {
         self.scopes.places(targets, columns)
     }
 
     /// 42804 unless the procedure returns rows with these columns.
-    pub fn check_result(&self, columns: &[Column]) -> Result<()> {
-        let types: Vec<_> = columns.iter().map(|column| column.data_type).collect();
+    pub fn check_result(&self, columns: &[Field]) -> Result<()> {
+        let types: Vec<_> = columns.iter().map(|column| column.of.base).collect();
         super::results::check_row(&self.program.def, &types)
     }
 }

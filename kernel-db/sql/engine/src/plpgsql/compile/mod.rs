@@ -8,21 +8,24 @@ mod cursor;
 mod execute;
 mod fragment;
 mod late;
-mod record;
 mod results;
+mod rows;
+mod targets;
 mod trigger;
+mod variants;
 
 use std::sync::Arc;
 
 use super::code::{Code, CursorCode, Destination, Program, ResultShape, Target};
-use super::scope::Scopes;
+use super::field::FullType;
+use super::scope::{Scopes, Variable};
 use crate::catalog::{ArgMode, Catalog, Dependencies, Flag, FunctionDef};
 use crate::exec::replay::Site;
 use crate::plan::Routing;
 use crate::prepare::Name;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
-use kernel_sql_syntax::plpgsql::ast::{Block, Statement, StatementKind};
+use kernel_sql_syntax::plpgsql::ast::{Block, Level, Statement, StatementKind};
 pub use late::{LateBody, LateCompiler, LateProgram};
 
 /// Compiles a parsed body.
@@ -41,7 +44,7 @@ pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef, block: &Block) -> Resu
         let body = compiler.block(block);
         body.map_err(|error| compiler.about_record_field(error))
     });
-    if !block.is_dynamic && !read.has(Flag::DYNAMIC) {
+    if !block.is_dynamic && !read.has(Flag::DYNAMIC) && !compiler.has_too_many_variants {
         let body = match body {
             Err(error) if compiler.deferred => Code::Fail(error),
             body => body?,
@@ -105,6 +108,11 @@ struct Compiler<'a> {
     writes: bool,
     /// The error under way is one that PostgreSQL finds only when it runs the statement.
     deferred: bool,
+    /// The error under way says that the statement needs a variant for each shape of this record.
+    undecided: Option<usize>,
+    /// Each variant counts.
+    statement_count: usize,
+    has_too_many_variants: bool,
 }
 
 impl<'a> Compiler<'a> {
@@ -125,6 +133,9 @@ impl<'a> Compiler<'a> {
             may_leave: false,
             writes: false,
             deferred: false,
+            undecided: None,
+            statement_count: 0,
+            has_too_many_variants: false,
         }
     }
 
@@ -137,10 +148,11 @@ impl<'a> Compiler<'a> {
         ));
         let mut slots = vec![0; def.args.len()];
         for passed in [true, false] {
-            for (arg, slot) in def.args.iter().zip(&mut slots) {
+            for (index, (arg, slot)) in def.args.iter().zip(&mut slots).enumerate() {
                 if matches!(arg.mode, ArgMode::In | ArgMode::InOut) == passed {
-                    *slot = self.argument(&arg.name, arg.data_type)?;
-                    self.constrain(*slot, arg.declared_type())?;
+                    let given = def.argument_domains.get(index).copied().flatten();
+                    let of = FullType::declared(self.catalog, given.unwrap_or(arg.declared_type()));
+                    *slot = self.variable(&arg.name, of, false)?;
                 }
             }
             if passed {
@@ -173,12 +185,14 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    fn argument(&mut self, name: &str, data_type: DataType) -> Result<usize> {
-        if name.is_empty() {
-            self.scopes.slot(data_type)
-        } else {
-            self.scopes.declare(name, data_type, false)
+    /// Declares a variable that has one slot. An argument may lack a name.
+    fn variable(&mut self, name: &str, of: FullType, constant: bool) -> Result<usize> {
+        let slot = self.scopes.typed_slot(of)?;
+        if !name.is_empty() {
+            self.scopes.bind(name, Variable::Scalar(slot), constant)?;
         }
+        self.constrain(slot)?;
+        Ok(slot)
     }
 
     fn finish(self, body: Vec<Code>) -> Program {
@@ -244,22 +258,48 @@ impl<'a> Compiler<'a> {
 
     /// A statement; one whose SQL does not fit the schema becomes an error raised when it is reached, as in PostgreSQL.
     fn statement(&mut self, statement: &Statement) -> Result<Option<Code>> {
-        let mark = (self.scopes.depth(), self.enclosing.len(), self.handling);
-        match self.compile_statement(statement) {
-            Err(error) if self.deferred => {
-                let error = self.about_record_field(error);
-                self.deferred = false;
-                self.scopes.truncate(mark.0);
-                self.enclosing.truncate(mark.1);
-                self.handling = mark.2;
-                Ok(Some(Code::Fail(error)))
+        let depth = self.scopes.depth();
+        let enclosing = self.enclosing.len();
+        let handling = self.handling;
+        let start = self.scopes.assignments.start();
+        self.statement_count += 1;
+        let code = match self.compile_statement(statement) {
+            Ok(Some(code)) => code,
+            Err(error) if self.deferred || self.undecided.is_some() => {
+                self.scopes.truncate(depth);
+                self.enclosing.truncate(enclosing);
+                self.handling = handling;
+                return match self.undecided.take() {
+                    Some(record) => self.variants(statement, record, &start).map(Some),
+                    None => Ok(Some(self.failure(error))),
+                };
             }
-            Ok(Some(code)) if self.catalog.traces && !matches!(code, Code::Block(_)) => {
-                let site = self.site(statement, &code);
-                Ok(Some(Code::Traced(Box::new((site, code)))))
-            }
-            other => other,
+            other => return other,
+        };
+        let is_last = match &code {
+            Code::Return(_) | Code::ReturnMismatch(..) | Code::Leave { when: None, .. } => true,
+            Code::Raise(raise) => raise.again || raise.level == Level::Exception,
+            _ => false,
+        };
+        // A statement that the compiler has made up has no text.
+        let is_shown = !matches!(code, Code::Block(_)) && !statement.span.is_empty();
+        let code = if self.catalog.traces && is_shown {
+            let site = self.site(statement, &code);
+            Code::Traced(Box::new((site, code)))
+        } else {
+            code
+        };
+        if is_last {
+            self.scopes.assignments.end_path();
         }
+        Ok(Some(code))
+    }
+
+    /// The code that raises a deferred error.
+    fn failure(&mut self, error: Error) -> Code {
+        self.deferred = false;
+        self.scopes.assignments.end_path();
+        Code::Fail(self.about_record_field(error))
     }
 
     /// An unknown table may be an argument of type `record`, whose fields only a call knows.
@@ -324,10 +364,11 @@ impl<'a> Compiler<'a> {
             } => self.assign_element(target, subscripts, value)?,
             StatementKind::Execute(execute) => Code::Execute(self.execute_code(execute)?),
             StatementKind::Foreach(foreach) => self.foreach(foreach)?,
-            StatementKind::If { arms, otherwise } => Code::If {
-                arms: self.arms(arms)?,
-                otherwise: self.statements(otherwise)?,
-            },
+            StatementKind::If { arms, otherwise } => {
+                let (arms, otherwise) = self.branches(arms, Some(otherwise))?;
+                let otherwise = otherwise.unwrap_or_default();
+                Code::If { arms, otherwise }
+            }
             StatementKind::Case {
                 operand,
                 arms,

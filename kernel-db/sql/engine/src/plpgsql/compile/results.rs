@@ -3,68 +3,31 @@
 use super::Compiler;
 use crate::DataType;
 use crate::catalog::{Dependencies, FunctionDef, upgrade};
-use crate::plpgsql::code::{
-    Code, IntoCode, Item, NextRow, Place, RaiseCode, ResultShape, UsingOption,
-};
+use crate::plpgsql::code::{Code, IntoCode, Item, NextRow, RaiseCode, ResultShape, UsingOption};
 use crate::plpgsql::scope::Variable;
-use crate::prepare::{Column, Kind};
+use crate::prepare::Kind;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::plpgsql::ast::{Fragment, Into, Name, Raise};
 
 impl Compiler<'_> {
     pub(super) fn assign(&mut self, target: &Name, value: &Fragment) -> Result<Code> {
-        // A trigger function may serve several tables, with a branch for each.
-        if let [record, field] = &target[..]
-            && self.scopes.is_trigger
-            && self.scopes.resolve(target).is_none()
-            && matches!(
-                self.scopes.resolve(&vec![record.clone()]),
-                Some((Variable::Record(_), _))
-            )
-        {
-            self.deferred = true;
-            let message = format!("record \"{record}\" has no field \"{field}\"");
-            return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
-        }
         let slot = match self.target(target)? {
             Variable::Scalar(slot) => slot,
+            Variable::Record(row) if self.scopes.is_row(row) => return self.assign_row(row, value),
             Variable::Record(record) => return self.assign_record(record, value),
         };
-        let data_type = self.scopes.slots[slot].data_type;
-        let value = self.fitted_value(value, data_type, self.scopes.slots[slot].max_len)?;
-        Ok(Code::Assign(self.place(slot, data_type), value))
-    }
-
-    /// Where the columns of a row go: one record, or a list of variables.
-    pub(super) fn row_places(
-        &mut self,
-        targets: &[Name],
-        columns: &[Column],
-    ) -> Result<Vec<Place>> {
-        let targets = self.row_targets(targets)?;
-        self.scopes.places(&targets, columns)
-    }
-
-    pub(super) fn row_targets(&mut self, targets: &[Name]) -> Result<Vec<Variable>> {
-        let one = |name: &Name| match self.target(name)? {
-            Variable::Record(_) if targets.len() > 1 => {
-                let message = format!(
-                    "record variable \"{}\" cannot be part of multiple-item INTO list",
-                    name.join(".")
-                );
-                Err(Error::syntax(message))
-            }
-            variable => Ok(variable),
-        };
-        let variables: Result<Vec<_>> = targets.iter().map(one).collect();
-        match targets {
-            [name] if self.scopes.resolve(name).is_some() => self.spread_targets(variables?),
-            _ => variables,
+        let of = self.scopes.slots[slot].of;
+        if of.base.is_composite()
+            && let Some(code) = self.assign_composite(slot, value)?
+        {
+            return Ok(code);
         }
+        let value = self.fitted_value(value, of.base, of.modifier)?;
+        Ok(Code::Assign(self.place(slot, of.base), value))
     }
 
     pub(super) fn sql(&mut self, text: &Fragment, into: Option<&Into>) -> Result<Code> {
-        let statement = self.prepare(text)?;
+        let (statement, columns) = self.prepare_rows(text)?;
         let Some(into) = into else {
             if statement.returns_rows() {
                 self.deferred = true;
@@ -83,7 +46,7 @@ impl Compiler<'_> {
                 self.syntax_error(text.at, "INTO used with a command that cannot return data")
             );
         }
-        let places = self.row_places(&into.targets, &statement.columns)?;
+        let places = self.row_places(&into.targets, &columns)?;
         let single = statement.kind != Kind::Select;
         Ok(Code::Sql {
             statement,
@@ -118,6 +81,14 @@ impl Compiler<'_> {
                 return Err(error.hint("Use RETURN NEXT or RETURN QUERY."));
             }
         };
+        if let Some(value) = value
+            && let Some(error) = self.result_mismatch(value, want)?
+        {
+            return Ok(Code::ReturnMismatch(
+                self.value(value, DataType::Record)?,
+                error,
+            ));
+        }
         let value = value.map(|v| self.value(v, want)).transpose()?;
         Ok(Code::Return(value))
     }
@@ -154,6 +125,10 @@ impl Compiler<'_> {
             .collect();
         let Some((Variable::Record(record), _)) = self.scopes.resolve(&name) else {
             if let Some(row) = self.def.returns.declared {
+                if let Some(error) = self.result_mismatch(fragment, row)? {
+                    self.deferred = true;
+                    return Err(error);
+                }
                 return Ok(Code::ReturnNext(NextRow::Value(self.value(fragment, row)?)));
             }
             return Err(Error::new(
@@ -161,10 +136,11 @@ impl Compiler<'_> {
                 "cannot return non-composite value from function returning composite type",
             ));
         };
+        self.require_fields(record)?;
         let slots = self.scopes.record_slots(record);
         let types: Vec<DataType> = slots
             .iter()
-            .map(|s| self.scopes.slots[*s].data_type)
+            .map(|s| self.scopes.slots[*s].of.base)
             .collect();
         self.deferred = true;
         check_row(self.def, &types)?;
@@ -250,7 +226,7 @@ impl Compiler<'_> {
         }
         let mut codes = Vec::with_capacity(items.len());
         for (target, item) in items {
-            let Variable::Scalar(slot) = self.scopes.target(target)? else {
+            let Variable::Scalar(slot) = self.target(target)? else {
                 return Err(Error::syntax(format!(
                     "\"{}\" is not a scalar variable",
                     target.join(".")

@@ -2,10 +2,11 @@
 
 use super::Compiler;
 use crate::bind::transition_name;
-use crate::catalog::{ColumnDef, TriggerCall, oid};
+use crate::catalog::{TriggerCall, oid};
 use crate::plan::BoundTrigger;
 use crate::plpgsql::code::ResultShape;
-use crate::prepare::{Column, Name};
+use crate::plpgsql::field::Field;
+use crate::prepare::Name;
 use crate::{DataType, Value, array};
 use kernel_base::error::Result;
 
@@ -13,31 +14,17 @@ impl Compiler<'_> {
     /// The fields of NEW and of OLD are the inputs. The `TG_` variables are constant.
     pub(super) fn declare_trigger(&mut self, call: &TriggerCall) -> Result<()> {
         self.scopes.push(Some(self.def.name.clone()));
-        let definitions = call.table.visible_columns();
-        let column = |def: &ColumnDef| Column {
-            name: def.name.clone(),
-            data_type: def.data_type,
-        };
-        let columns: Vec<Column> = definitions.iter().map(column).collect();
-        let mut records = Vec::new();
-        for (name, is_present) in [("new", call.has_new()), ("old", call.has_old())] {
-            let record = self.scopes.declare_record(name)?;
-            for (slot, def) in self
-                .scopes
-                .shape(record, &columns)?
-                .into_iter()
-                .zip(definitions)
-            {
-                self.scopes.slots[slot].max_len = def.max_len;
-            }
-            self.scopes.fix(record);
-            records.push((record, is_present));
-        }
+        let fields = Vec::from_iter(call.table.visible_columns().iter().map(Field::of));
+        let new = self.scopes.row_shape(&fields)?;
+        let old = self.scopes.row_shape(&fields)?;
         self.inputs = self.scopes.slots.len();
-        self.scopes.is_trigger = true;
-        for (record, is_present) in records {
-            let slot = self.scopes.track_null(record)?;
-            self.constants.push((slot, Value::Bool(is_present)));
+        let row_type = Some(call.table.meta.oid);
+        for (name, shape, is_present) in
+            [("new", new, call.has_new()), ("old", old, call.has_old())]
+        {
+            let row = self.scopes.declare_row(name, shape, row_type)?;
+            let mark = self.scopes.mark(row);
+            self.constants.push((mark, Value::Bool(is_present)));
         }
         for (id, name) in [
             (BoundTrigger::OLD_TABLE, &call.trigger.old_table),

@@ -36,11 +36,10 @@ impl Run<'_> {
                 [item] if code.slice == 0 => item.clone(),
                 _ => array::shaped(code.element, part.to_vec(), inner.to_vec())?,
             };
-            match next {
-                Value::Record(fields) if code.spreads => {
-                    self.store_row(ctx, &code.places, &mut fields.to_vec())?
-                }
-                next => self.store_row(ctx, &code.places, &mut [next])?,
+            if code.spreads {
+                self.store_record(ctx, &code.places, &next)?;
+            } else {
+                self.store_row(ctx, &code.places, &mut [next])?;
             }
             if let Some(end) = self.round(ctx, code.target, &code.body)? {
                 flow = end;

@@ -6,8 +6,8 @@ use crate::Value;
 use crate::exec::ExecCtx;
 use crate::exec::compiled::Rows;
 use crate::plpgsql::code::{Code, CursorCode, CursorSource, OpenCode, Target};
+use crate::plpgsql::field::Field;
 use crate::plpgsql::scope::Variable;
-use crate::prepare::Column;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::plpgsql::ast::Motion;
 
@@ -15,7 +15,7 @@ struct Cursor {
     name: String,
     /// Counts the OPENs of the call.
     number: u64,
-    columns: Vec<Column>,
+    columns: Vec<Field>,
     rows: Rows,
     /// From 0, before the first row, to one after the last row.
     position: i64,
@@ -140,8 +140,8 @@ impl Run<'_> {
             self.store(ctx, place, value)?;
         }
         let (columns, rows) = match &code.query {
-            CursorSource::Static(query) => (
-                query.columns.clone(),
+            CursorSource::Static(query, columns) => (
+                columns.clone(),
                 query.run_first(usize::MAX, ctx, &self.frame)?,
             ),
             CursorSource::Dynamic(command) => {

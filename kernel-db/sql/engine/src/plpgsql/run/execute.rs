@@ -2,10 +2,11 @@
 
 use super::{Flow, Run};
 use crate::exec::ExecCtx;
-use crate::plpgsql::code::{Destination, ExecuteCode, Place};
+use crate::plpgsql::code::{Destination, ExecuteCode, RowTarget};
 use crate::plpgsql::compile::{LateBody, LateCompiler};
+use crate::plpgsql::field::{Field, result_fields};
 use crate::plpgsql::scope::Variable;
-use crate::prepare::{Column, Kind, prepare_syntax};
+use crate::prepare::{Kind, prepare_syntax};
 use crate::{Value, text};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_many;
@@ -19,14 +20,17 @@ const STATEMENT_STEPS: usize = 100;
 #[derive(Default)]
 pub(super) struct Executed {
     /// None if the statement returns no rows.
-    pub columns: Option<Vec<Column>>,
+    pub columns: Option<Vec<Field>>,
     pub rows: Vec<Vec<Value>>,
+}
+
+fn not_late() -> Error {
+    Error::internal("a dynamic statement in a compiled procedure")
 }
 
 impl<'p> Run<'p> {
     fn compiler(&mut self) -> Result<&mut LateCompiler<'p>> {
-        let compiler = self.late.as_deref_mut();
-        compiler.ok_or_else(|| Error::internal("a dynamic statement in a compiled procedure"))
+        self.late.as_deref_mut().ok_or_else(not_late)
     }
 
     fn extend_frame(&mut self) -> Result<()> {
@@ -37,8 +41,9 @@ impl<'p> Run<'p> {
 
     pub(super) fn late(&mut self, ctx: &mut ExecCtx<'_>, body: &LateBody) -> Result<Flow> {
         for n in 0..body.count() {
-            self.compiler()?.follow(ctx.env.context.as_ref());
-            let Some(code) = self.compiler()?.statement(ctx.catalog(), body, n)? else {
+            let compiler = self.late.as_deref_mut().ok_or_else(not_late)?;
+            compiler.follow(ctx.env.context.as_ref());
+            let Some(code) = compiler.statement(ctx.catalog(), body, n, &self.frame)? else {
                 continue;
             };
             self.extend_frame()?;
@@ -100,11 +105,7 @@ impl<'p> Run<'p> {
         Ok(Flow::Next)
     }
 
-    pub(super) fn places(
-        &mut self,
-        targets: &[Variable],
-        columns: &[Column],
-    ) -> Result<Vec<Place>> {
+    pub(super) fn places(&mut self, targets: &[Variable], columns: &[Field]) -> Result<RowTarget> {
         let places = self.compiler()?.places(targets, columns)?;
         self.extend_frame()?;
         Ok(places)
@@ -141,7 +142,9 @@ impl<'p> Run<'p> {
             let done = prepared.run_quiet(ctx, &params)?;
             self.row_count = i64::try_from(done.count).unwrap_or(i64::MAX);
             last = Executed {
-                columns: prepared.returns_rows().then_some(prepared.columns),
+                columns: prepared
+                    .returns_rows()
+                    .then(|| result_fields(&prepared, &statement, &|_| None)),
                 rows: done.rows,
             };
         }

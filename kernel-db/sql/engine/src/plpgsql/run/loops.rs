@@ -1,6 +1,6 @@
 //! CASE and loops.
 
-use super::super::code::{Code, ForRangeCode, Place, Target, Value1};
+use super::super::code::{Code, ForRangeCode, RowTarget, Target, Value1};
 use super::{Flow, Run};
 use crate::Value;
 use crate::exec::ExecCtx;
@@ -120,7 +120,7 @@ impl Run<'_> {
         ctx: &mut ExecCtx<'_>,
         target: Target,
         query: &Prepared,
-        into: &[Place],
+        into: &RowTarget,
         body: &[Code],
     ) -> Result<Flow> {
         let rows = query.run_first(usize::MAX, ctx, &self.frame)?;
@@ -132,7 +132,7 @@ impl Run<'_> {
         ctx: &mut ExecCtx<'_>,
         target: Target,
         mut rows: Rows,
-        into: &[Place],
+        into: &RowTarget,
         body: &[Code],
     ) -> Result<Flow> {
         let found = !rows.is_empty();

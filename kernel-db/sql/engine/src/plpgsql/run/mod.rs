@@ -8,20 +8,21 @@ mod cursors;
 mod errors;
 mod execute;
 mod loops;
+mod store;
 
 use std::sync::Arc;
 
+use super::assignments::shape_of;
 use super::code::{Code, IntoCode, Item, NextRow, Place, Program, ResultShape, Target, Value1};
 use super::compile::LateCompiler;
 use super::extra_checks::Severity;
-use crate::cast::{self, CastContext};
+use crate::Value;
 use crate::catalog::{Procedure, Returned};
 use crate::exec::arena::Pooled;
-use crate::exec::compiled::{Rows, push_copy, take};
+use crate::exec::compiled::{Rows, push_copy};
 use crate::exec::replay::{Site, traced};
 use crate::exec::{ExecCtx, row_bytes};
 use crate::prepare::{Kind, Prepared, PreparedExpr};
-use crate::{Value, text};
 use kernel_base::error::{Error, Result};
 
 /// Most rows a call may return.
@@ -41,6 +42,8 @@ struct Run<'p> {
     program: &'p Program,
     frame: Pooled<Value>,
     result: Option<Value>,
+    /// The error of a RETURN, which no handler of this call may catch.
+    mismatch: Option<Error>,
     /// As in `Returned::Set`.
     parts: Vec<Rows>,
     /// The rows and the bytes of `parts`.
@@ -70,6 +73,7 @@ impl Procedure for Program {
             program: self,
             frame,
             result: None,
+            mismatch: None,
             parts: Vec::new(),
             rows: 0,
             bytes: 0,
@@ -127,10 +131,12 @@ impl Run<'_> {
             }
             ResultShape::Scalar(_) => match self.result.take() {
                 Some(value) => Ok(Returned::One(value)),
-                None => Err(Error::new(
-                    sqlstate::FUNCTION_EXECUTED_NO_RETURN_STATEMENT,
-                    "control reached end of function without RETURN",
-                )),
+                None => Err(self.mismatch.take().unwrap_or_else(|| {
+                    Error::new(
+                        sqlstate::FUNCTION_EXECUTED_NO_RETURN_STATEMENT,
+                        "control reached end of function without RETURN",
+                    )
+                })),
             },
         }
     }
@@ -170,7 +176,16 @@ impl Run<'_> {
                 let value = self.value(ctx, value)?;
                 self.store(ctx, place, value)?;
             }
-            Code::AssignRow { query, into } => self.assign_row(ctx, query.as_ref(), into)?,
+            Code::AssignRow(value, into) => {
+                let value = self.value(ctx, value)?;
+                self.store_record(ctx, into, &value)?;
+            }
+            Code::ByShape { mark, variants } => {
+                let shape = shape_of(&self.frame[*mark]);
+                let variant = variants.iter().find(|(known, _)| *known == shape);
+                let missing = || Error::internal("a record has an unforeseen shape");
+                return self.statements(ctx, &variant.ok_or_else(missing)?.1);
+            }
             Code::AssignElement(code) => self.assign_element(ctx, code)?,
             Code::Cursor(slot, code) => return self.cursor(ctx, *slot, code),
             Code::Execute(code) => return self.execute(ctx, code),
@@ -215,6 +230,11 @@ impl Run<'_> {
                 self.result = value.as_ref().map(|v| self.value(ctx, v)).transpose()?;
                 return Ok(Flow::Return);
             }
+            Code::ReturnMismatch(value, error) => {
+                self.result = Some(self.value(ctx, value)?).filter(Value::is_null);
+                self.mismatch = Some(error.clone());
+                return Ok(Flow::Return);
+            }
             Code::ReturnNext(row) => self.return_next(ctx, row)?,
             Code::ReturnQuery(query) => self.return_query(ctx, query)?,
             Code::Raise(raise) => self.raise(ctx, raise)?,
@@ -236,142 +256,8 @@ impl Run<'_> {
         let result = value.expr.eval(ctx, &self.frame)?;
         match value.convert {
             None => Ok(result),
-            Some(to) => convert(ctx, &result, to),
+            Some(to) => store::convert(ctx, &result, to),
         }
-    }
-
-    #[inline(always)]
-    fn store(&mut self, ctx: &mut ExecCtx<'_>, place: &Place, value: Value) -> Result<()> {
-        let Place {
-            slot,
-            convert: None,
-            max_len: None,
-            not_null: None,
-            typing: None,
-        } = place
-        else {
-            return self.store_checked(ctx, place, value);
-        };
-        self.set(*slot, value);
-        Ok(())
-    }
-
-    /// Assigns to a variable. It saves the call of a destructor if the old value has nothing to free.
-    #[inline(always)]
-    fn set(&mut self, slot: usize, value: Value) {
-        let variable = &mut self.frame[slot];
-        if variable.is_plain() {
-            std::mem::forget(std::mem::replace(variable, value));
-        } else {
-            *variable = value;
-        }
-    }
-
-    fn store_checked(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        place: &Place,
-        mut value: Value,
-    ) -> Result<()> {
-        if let Some(to) = place.convert {
-            value = convert(ctx, &value, to)?;
-        }
-        if let Some(length) = place.max_len {
-            value = cast::fit(value, length, CastContext::Assignment)?;
-        }
-        if let (Value::Null, Some(name)) = (&value, &place.not_null) {
-            let message =
-                format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL");
-            return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
-        }
-        match &place.typing {
-            None => self.frame[place.slot] = value,
-            Some(typing) => {
-                typing.check.run(&value, ctx)?;
-                self.put(place, value);
-            }
-        }
-        Ok(())
-    }
-
-    /// Stores a checked value in a variable, or in a field of a composite variable.
-    fn put(&mut self, place: &Place, value: Value) {
-        match place.typing.as_ref().and_then(|own| own.within.as_ref()) {
-            None => self.frame[place.slot] = value,
-            Some((index, owner, empty)) => {
-                let record = if let Value::Record(record) = self.load(owner) {
-                    record
-                } else {
-                    empty
-                };
-                self.put(owner, Value::Record(record.with_field(*index, value)));
-            }
-        }
-    }
-
-    fn load(&self, place: &Place) -> &Value {
-        match place.typing.as_ref().and_then(|own| own.within.as_ref()) {
-            None => &self.frame[place.slot],
-            Some((index, owner, _)) => match self.load(owner) {
-                Value::Record(fields) => fields.get(*index).unwrap_or(&Value::Null),
-                null => null,
-            },
-        }
-    }
-
-    /// One row, or none for NULLs, into the places of a record.
-    fn assign_row(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        query: Option<&Prepared>,
-        into: &[Place],
-    ) -> Result<()> {
-        let Some(query) = query else {
-            return self.store_row(ctx, into, &mut []);
-        };
-        let mut rows: Rows = query.run_first(2, ctx, &self.frame)?;
-        if rows.len() > 1 {
-            return Err(Error::new(
-                sqlstate::CARDINALITY_VIOLATION,
-                "query returned more than one row",
-            ));
-        }
-        self.store_row(ctx, into, rows.first())
-    }
-
-    /// Stores a row: its first values in `places`, NULL in those left over.
-    fn store_row(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        places: &[Place],
-        row: &mut [Value],
-    ) -> Result<()> {
-        let mut values = row.iter_mut();
-        for place in places {
-            self.store(ctx, place, values.next().map_or(Value::Null, take))?;
-        }
-        Ok(())
-    }
-
-    /// As `store_row`, for a row of a query. It is empty if the query has returned none.
-    #[inline(always)]
-    fn store_result(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        places: &[Place],
-        row: &mut [Value],
-    ) -> Result<()> {
-        if row.len() != places.len()
-            && !row.is_empty()
-            && let Some(severity) =
-                Severity::of("strict_multi_assignment", ctx.env.context.as_deref())
-        {
-            let message = "number of source and target fields in assignment does not match";
-            let error = Error::new(sqlstate::DATATYPE_MISMATCH, message)
-                .hint("Make sure the query returns the exact list of columns.");
-            ctx.notify(severity.report(error)?)?;
-        }
-        self.store_row(ctx, places, row)
     }
 
     fn set_found(&mut self, found: bool) {
@@ -499,18 +385,4 @@ fn part_for(parts: &mut Vec<Rows>, width: usize) -> &mut Rows {
     }
     let last = parts.len() - 1;
     &mut parts[last]
-}
-
-/// Converts as an assignment in plpgsql does: by a cast if there is one, else through the value's text.
-fn convert(ctx: &mut ExecCtx<'_>, value: &Value, to: crate::DataType) -> Result<Value> {
-    let session = Some(ctx.functions().session());
-    match cast::cast_in(value, to, CastContext::Assignment, session) {
-        Err(error) if error.sqlstate() == sqlstate::CANNOT_COERCE => cast::cast_in(
-            &text::to_text(value).into(),
-            to,
-            CastContext::Assignment,
-            session,
-        ),
-        result => result,
-    }
 }

@@ -1,21 +1,29 @@
 //! Variables of a procedure: names to slots of the frame, block by block.
 
-use std::collections::{BTreeMap, HashMap};
+mod records;
 
+use std::collections::HashMap;
+
+use super::assignments::{Assignments, UNASSIGNED, shape_of};
 use super::code::Place;
-use crate::DataType;
-use crate::prepare::{self, Column, ParamScope};
+use super::field::FullType;
+use crate::prepare::{self, ParamScope, RowFields};
+use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::plpgsql::ast::{Fragment, Name};
+use records::Record;
+pub use records::Spread;
 
 /// Most slots of a frame.
-const SLOTS_MAX: usize = 10_000;
+pub const SLOTS_MAX: usize = 10_000;
 
 /// What a slot holds.
 #[derive(Clone, Debug)]
 pub struct Slot {
-    pub data_type: DataType,
-    pub max_len: Option<u32>,
+    pub of: FullType,
+    pub is_field: bool,
+    /// The mark of the row variable whose field it is.
+    pub row_mark: Option<usize>,
     pub not_null: Option<String>,
     pub assigned: bool,
     pub typing: Option<std::sync::Arc<super::code::Typing>>,
@@ -25,18 +33,6 @@ pub struct Slot {
 pub enum Variable {
     Scalar(usize),
     Record(usize),
-}
-
-/// A record variable: the fields it has at this place of the text, and every field it ever had.
-#[derive(Clone, Debug, Default)]
-struct Record {
-    name: String,
-    shape: Vec<(String, usize)>,
-    known: BTreeMap<String, Vec<usize>>,
-    /// Of a declared row type: never another shape.
-    fixed: bool,
-    /// The slot of [`prepare::IS_ROW`], in a trigger function.
-    is_row: Option<usize>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -49,17 +45,18 @@ pub struct Level {
 pub struct Scopes {
     pub slots: Vec<Slot>,
     records: Vec<Record>,
+    pub assignments: Assignments,
+    /// By the slot of a composite variable.
+    pub spreads: HashMap<usize, Spread>,
     pub levels: Vec<Level>,
     /// Statements are compiled as they are reached, so records have the fields of the run.
     pub is_late: bool,
-    /// How often a record has got other fields.
-    pub reshaped: u64,
+    /// How often names have changed their meaning, other than by an assignment to a record.
+    pub renamed: u64,
     /// Slots of the arguments as they are declared: $1, $2, ...
     pub positional: Vec<usize>,
     /// Where a column has a variable's name too, it is meant.
     pub columns_win: bool,
-    /// A trigger must tell NULL from a row of NULLs.
-    pub is_trigger: bool,
     /// The transition tables of a trigger, which EXECUTE sees too.
     pub tables: HashMap<String, prepare::Name>,
     /// By the slot of an argument of type `record`: the names and slots of copies of its fields.
@@ -101,14 +98,19 @@ impl Scopes {
 
     /// A slot without a name.
     pub fn slot(&mut self, data_type: DataType) -> Result<usize> {
+        self.typed_slot(FullType::plain(data_type))
+    }
+
+    pub fn typed_slot(&mut self, of: FullType) -> Result<usize> {
         if self.slots.len() >= SLOTS_MAX {
             return Err(Error::limit_exceeded(format!(
                 "more than {SLOTS_MAX} variables in a procedure"
             )));
         }
         self.slots.push(Slot {
-            data_type,
-            max_len: None,
+            of,
+            is_field: false,
+            row_mark: None,
             not_null: None,
             assigned: false,
             typing: None,
@@ -121,19 +123,6 @@ impl Scopes {
         let slot = self.slot(data_type)?;
         self.bind(name, Variable::Scalar(slot), constant)?;
         Ok(slot)
-    }
-
-    pub fn declare_record(&mut self, name: &str) -> Result<usize> {
-        self.records.push(Record {
-            name: name.to_string(),
-            ..Record::default()
-        });
-        let record = self.records.len() - 1;
-        self.bind(name, Variable::Record(record), false)?;
-        if self.is_trigger {
-            self.track_null(record)?;
-        }
-        Ok(record)
     }
 
     /// Gives `variable` a name in the innermost level.
@@ -150,92 +139,16 @@ impl Scopes {
         Ok(())
     }
 
-    /// The fields a record takes from `columns`; their slots in the same order.
-    pub fn shape(&mut self, record: usize, columns: &[Column]) -> Result<Vec<usize>> {
-        if self.records[record].fixed {
-            return Ok(self.records[record].shape.iter().map(|(_, s)| *s).collect());
-        }
-        let mut shape: Vec<(String, usize)> = Vec::with_capacity(columns.len());
-        for column in columns {
-            let slot = self.field(record, column)?;
-            shape.push((column.name.clone(), slot));
-        }
-        let slots = shape.iter().map(|(_, s)| *s).collect();
-        self.reshaped += u64::from(self.records[record].shape != shape);
-        self.records[record].shape = shape;
-        Ok(slots)
-    }
-
     /// Where a value of type `from` goes in `slot`.
     pub fn place(&self, slot: usize, from: DataType) -> Place {
-        let of = &self.slots[slot];
+        let variable = &self.slots[slot];
         Place {
             slot,
-            convert: (from != of.data_type).then_some(of.data_type),
-            max_len: of.max_len,
-            not_null: of.not_null.clone(),
-            typing: of.typing.clone(),
+            convert: (from != variable.of.base).then_some(variable.of.base),
+            max_len: variable.of.modifier,
+            not_null: variable.not_null.clone(),
+            typing: variable.typing.clone(),
         }
-    }
-
-    /// Where the columns of a row go: into one record, or into a list of scalars.
-    pub fn places(&mut self, targets: &[Variable], columns: &[Column]) -> Result<Vec<Place>> {
-        let mut slots = Vec::with_capacity(targets.len());
-        for target in targets {
-            match *target {
-                Variable::Scalar(slot) => slots.push(slot),
-                Variable::Record(record) => slots = self.shape(record, columns)?,
-            }
-        }
-        // What the row lacks becomes NULL; what it has too much is dropped.
-        let from = |i: usize| columns.get(i).map_or(DataType::Unknown, |c| c.data_type);
-        let places = slots.iter().enumerate();
-        Ok(places.map(|(i, slot)| self.place(*slot, from(i))).collect())
-    }
-
-    pub fn fix(&mut self, record: usize) {
-        self.records[record].fixed = true;
-    }
-
-    /// Gives a record its slot for [`prepare::IS_ROW`].
-    pub fn track_null(&mut self, record: usize) -> Result<usize> {
-        let slot = self.slot(DataType::Bool)?;
-        self.records[record].is_row = Some(slot);
-        Ok(slot)
-    }
-
-    pub fn is_row_slot(&self, record: usize) -> Option<usize> {
-        self.records[record].is_row
-    }
-
-    fn field(&mut self, record: usize, column: &Column) -> Result<usize> {
-        let known = self.records[record].known.get(&column.name);
-        let mut slots = known.into_iter().flatten();
-        if let Some(&slot) = slots.find(|s| self.slots[**s].data_type == column.data_type) {
-            return Ok(slot);
-        }
-        if known.is_none() || self.is_late {
-            let slot = self.slot(column.data_type)?;
-            let known = self.records[record].known.entry(column.name.clone());
-            known.or_default().push(slot);
-            return Ok(slot);
-        }
-        let what = format!(
-            "changing the type of field \"{}\" of record \"{}\"",
-            column.name, self.records[record].name
-        );
-        Err(Error::unsupported(what).hint("use another record variable"))
-    }
-
-    /// Names of a record's fields as they are now.
-    pub fn fields(&self, record: usize) -> Vec<String> {
-        let shape = self.records[record].shape.iter();
-        shape.map(|(name, _)| name.clone()).collect()
-    }
-
-    /// Slots of a record's fields as they are now.
-    pub fn record_slots(&self, record: usize) -> Vec<usize> {
-        self.records[record].shape.iter().map(|(_, s)| *s).collect()
     }
 
     fn find(&self, label: Option<&str>, name: &str) -> Option<(Variable, bool)> {
@@ -248,20 +161,13 @@ impl Scopes {
             })
     }
 
-    fn field_slot(&self, record: usize, field: &str) -> Option<usize> {
-        self.records[record]
-            .shape
-            .iter()
-            .find(|(n, _)| n == field)
-            .map(|(_, s)| *s)
-    }
-
     /// Looks up a variable: `v`, `$1`, `label.v`, `record.field`, `label.record.field`. The flag says that it is constant.
     pub fn resolve(&self, name: &Name) -> Option<(Variable, bool)> {
         let field = |(variable, constant): (Variable, bool), field: &str| match variable {
-            Variable::Record(record) => self
-                .field_slot(record, field)
-                .map(|s| (Variable::Scalar(s), constant)),
+            Variable::Record(record) => {
+                let found = self.shape(record).iter().find(|(name, _)| name == field);
+                found.map(|(_, slot)| (Variable::Scalar(*slot), constant))
+            }
             Variable::Scalar(_) => None,
         };
         match name.as_slice() {
@@ -293,15 +199,34 @@ impl Scopes {
                 format!("variable \"{shown}\" is declared CONSTANT"),
             ));
         }
-        let slots = match variable {
-            Variable::Scalar(slot) => vec![slot],
-            Variable::Record(record) => self.record_slots(record),
-        };
-        for slot in slots {
+        for slot in self.assigned_slots(variable) {
             self.slots[slot].assigned = true;
-            self.reshaped += u64::from(self.argument_fields.remove(&slot).is_some());
+            self.renamed += u64::from(self.argument_fields.remove(&slot).is_some());
         }
         Ok(variable)
+    }
+
+    /// The slots whose types an assignment to the variable keeps.
+    pub fn assigned_slots(&self, variable: Variable) -> Vec<usize> {
+        match variable {
+            Variable::Scalar(slot) => vec![slot],
+            Variable::Record(record) if self.is_row(record) => self.record_slots(record),
+            Variable::Record(_) => Vec::new(),
+        }
+    }
+
+    /// Gives each record the shape that it has in the frame of a running call. Returns their number.
+    pub fn follow(&mut self, frame: &[Value]) -> usize {
+        self.assignments = Assignments::default();
+        for record in 0..self.records.len() {
+            let shape = self.shape_in(record, frame);
+            self.assignments.assign(record, shape);
+        }
+        self.records.len()
+    }
+
+    pub fn shape_in(&self, record: usize, frame: &[Value]) -> usize {
+        frame.get(self.mark(record)).map_or(UNASSIGNED, shape_of)
     }
 
     /// The names a statement at this place can use.
@@ -316,7 +241,7 @@ impl Scopes {
             }
         }
         ParamScope {
-            types: self.slots.iter().map(|s| Some(s.data_type)).collect(),
+            types: self.slots.iter().map(|s| Some(s.of.base)).collect(),
             names,
             positional: self.positional.clone(),
             columns_win: self.columns_win,
@@ -343,16 +268,17 @@ impl Scopes {
                 names.insert(prefix, prepare::Name::Slot(slot));
             }
             Variable::Record(record) => {
-                for (field, slot) in &self.records[record].shape {
+                // The first of two fields with one name is meant.
+                for (field, slot) in self.shape(record).iter().rev() {
                     let name = format!("{prefix}.{field}");
                     names.insert(name, prepare::Name::Slot(*slot));
                 }
-                if let Some(slot) = self.records[record].is_row {
-                    let name = format!("{prefix}.{}", prepare::IS_ROW);
-                    names.insert(name, prepare::Name::Slot(slot));
-                }
-                let slots = self.record_slots(record);
-                names.insert(prefix, prepare::Name::Row(slots));
+                let row = RowFields {
+                    fields: self.shape(record).clone(),
+                    mark: self.is_row(record).then(|| self.mark(record)),
+                    row_type: self.row_type(record),
+                };
+                names.insert(prefix, prepare::Name::Row(row));
             }
         }
     }
