@@ -32,7 +32,7 @@ pub use kernel_sql_syntax::transaction::Isolation;
 use kernel_sql_types::reply::Origin;
 use kernel_sql_types::scope::{Actor, NameScope};
 use kernel_sql_types::settings::name_scope;
-use kernel_sql_types::stream::RowStream;
+use kernel_sql_types::stream::{Effects, RowStream};
 use kernel_sql_types::{DataType, Value};
 
 /// A result column.
@@ -65,6 +65,8 @@ pub struct Statement {
     /// Result columns; none if the statement returns no rows.
     pub columns: Option<Vec<Column>>,
     pub effect: Effect,
+    /// Of a query's rows.
+    pub effects: Effects,
     /// A transaction with this statement takes the next number of the client's session (I11).
     pub numbered: bool,
     /// It may change a setting, or ask for the id or the modes of its transaction.
@@ -290,6 +292,17 @@ pub trait ExplicitTxn {
         statement: Bound,
         stream: Option<Arc<dyn RowStream>>,
     ) -> LocalBoxFuture<'static, Result<Outcome>>;
+
+    /// Returns the next `count` rows of a query with [`Statement::effects`], and computes no
+    /// others. The first call with a handle opens a cursor, which lasts as long as the handle.
+    fn fetch(
+        &self,
+        _query: Bound,
+        _handle: std::sync::Weak<()>,
+        _count: usize,
+    ) -> LocalBoxFuture<'static, Result<Outcome>> {
+        Box::pin(async { Err(Error::internal("this backend runs no query in parts")) })
+    }
 
     /// A mark to return to.
     fn savepoint(&self) -> usize;

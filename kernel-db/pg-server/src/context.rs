@@ -7,7 +7,7 @@
 
 use std::rc::Rc;
 
-use super::backend::{Access, Bound, Effect, Outcome};
+use super::backend::{Access, Bound, Effect, Outcome, Statement};
 use super::outcome;
 use super::reader::{Reader, wait};
 use super::utility::cursor_query;
@@ -81,6 +81,12 @@ impl Reader {
         if writes && self.explicit.is_none() && self.info.access.get() == Access::ReadOnly {
             Box::pin(self.run_schema_change()).await?;
         }
+        self.provide_session(statement).await;
+        Ok(bound)
+    }
+
+    /// Gives the statement what it may use of the session.
+    pub(super) async fn provide_session(&mut self, statement: &Statement) {
         if statement.uses_session || self.has_commit_actions() {
             // The connection then waits for the transaction's end.
             self.save_settings();
@@ -93,7 +99,6 @@ impl Reader {
             }
             self.describe_transaction();
         }
-        Ok(bound)
     }
 
     /// Adds the transaction's id and modes to the context.

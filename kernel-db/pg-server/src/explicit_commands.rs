@@ -1,11 +1,12 @@
 //! Carries out BEGIN and what belongs to it, and runs statements inside an explicit transaction.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use pgwire::messages::response::TransactionStatus;
 
-use crate::backend::{Bound, Isolation, Outcome, TxnMode};
+use crate::backend::{Bound, ExplicitTxn, Isolation, Outcome, TxnMode};
 use crate::explicit::{OpenExplicit, aborted, done};
 use crate::reader::{Reader, wait};
 use crate::utility::cursor_query;
@@ -262,6 +263,14 @@ impl Reader {
         text: Arc<str>,
         stream: Option<Arc<dyn RowStream>>,
     ) -> Result<LocalBoxFuture<'static, Result<Outcome>>> {
+        let txn = self.before_statement(&bound).await?;
+        let running = txn.run(bound, stream);
+        self.busy(text);
+        Ok(running)
+    }
+
+    /// Frees the open transaction for a statement.
+    pub(super) async fn before_statement(&mut self, bound: &Bound) -> Result<Rc<dyn ExplicitTxn>> {
         if self.explicit_failed() {
             return Err(aborted());
         }
@@ -273,9 +282,7 @@ impl Reader {
         open.keep()?;
         open.started = true;
         open.numbered |= bound.statement.numbered;
-        let running = open.txn.run(bound, stream);
-        self.busy(text);
-        Ok(running)
+        Ok(Rc::clone(&open.txn))
     }
 
     pub(super) fn end_in_explicit(&mut self, outcome: Result<Outcome>) -> Result<Outcome> {

@@ -6,13 +6,15 @@ use std::rc::Rc;
 
 use pgwire::messages::extendedquery::{Close, Describe, Execute};
 
+use super::backend::{Bound, Outcome};
 use super::budget::Held;
 use super::format::Formats;
 use super::queue::{Cursor, Reply};
 use super::reader::{PREPARED_OVERHEAD, PreparedStatement, Reader, StatementKind, no_statement};
-use super::utility::cursor_query;
+use super::utility::{PacedQuery, cursor_query};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::Value;
+use kernel_sql_types::stream::Effects;
 
 pub(super) struct Portal {
     pub prepared: Rc<PreparedStatement>,
@@ -20,6 +22,8 @@ pub(super) struct Portal {
     pub formats: Formats,
     /// Set by the first Execute.
     pub cursor: Option<Rc<Cursor>>,
+    /// Present instead of `cursor` while its query runs in parts, with the rows that it has sent.
+    pub paced: Option<(PacedQuery, i64)>,
     /// Of one that may outlive its message: for itself and its parameters.
     pub held: Option<Held>,
     /// Savepoints that were there before it. It ends when the transaction returns to one of them.
@@ -140,6 +144,9 @@ impl Reader {
     pub(super) async fn execute(&mut self, execute: Execute) -> Result<()> {
         let name = execute.name.unwrap_or_default();
         let max_rows = usize::try_from(execute.max_rows).unwrap_or(0);
+        if self.is_paced(&name, max_rows) && Box::pin(self.execute_paced(&name, max_rows)).await? {
+            return Ok(());
+        }
         if !name.is_empty() && max_rows > 0 {
             Box::pin(self.stream_portal(&name, max_rows)).await?;
         }
@@ -178,6 +185,65 @@ impl Reader {
             None => {}
         }
         Ok(())
+    }
+
+    /// True if the portal's query runs in parts, or should begin to.
+    fn is_paced(&self, name: &str, max_rows: usize) -> bool {
+        let Some(portal) = self.portals.get(name) else {
+            return false;
+        };
+        if max_rows == 0 || portal.paced.is_some() || portal.cursor.is_some() {
+            return portal.paced.is_some();
+        }
+        // An implicit transaction releases its locks at once, and keeps its faster path for them.
+        let least = match self.explicit {
+            Some(_) => Effects::Locks,
+            None => Effects::Calls,
+        };
+        matches!(&portal.prepared.kind, StatementKind::Query(statement)
+            if PacedQuery::suits(statement, least, self))
+    }
+
+    /// Returns false if the portal must run in another way after all.
+    async fn execute_paced(&mut self, name: &str, max_rows: usize) -> Result<bool> {
+        let portal = self.portals.get_mut(name).ok_or_else(|| no_portal(name))?;
+        let prepared = Rc::clone(&portal.prepared);
+        let count = if max_rows == 0 { usize::MAX } else { max_rows };
+        let (query, sent, outcome) = match (portal.paced.clone(), &prepared.kind) {
+            (Some((query, sent)), _) => match query.fetch(count, self).await {
+                Ok(outcome) => (query, sent, outcome),
+                Err(error) => {
+                    self.portals.remove(name);
+                    return Err(error);
+                }
+            },
+            (None, StatementKind::Query(statement)) => {
+                prepared.allow_reshape(false);
+                let bound = Bound {
+                    statement: Rc::clone(statement),
+                    params: portal.params.clone(),
+                };
+                self.enter_transaction().await?;
+                let query = PacedQuery::new(self.in_context(bound).await?, prepared.sql.clone());
+                match query.open(count, self).await? {
+                    Some(outcome) => (query, 0, outcome),
+                    None => return Ok(false),
+                }
+            }
+            (None, _) => return Ok(false),
+        };
+        let portal = self.portals.get_mut(name).ok_or_else(|| no_portal(name))?;
+        let formats = portal.formats.clone();
+        portal.paced = Some((query, sent + outcome.rows.len() as i64));
+        if outcome.rows.len() < count {
+            portal.paced = None;
+            portal.cursor = Some(Cursor::done(Outcome {
+                tag: outcome.tag.clone(),
+                ..Outcome::default()
+            }));
+        }
+        self.result(&prepared, Cursor::done(outcome), formats, max_rows, false);
+        Ok(true)
     }
 
     pub(super) async fn close(&mut self, close: Close) -> Result<()> {

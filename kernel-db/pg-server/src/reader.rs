@@ -502,6 +502,7 @@ impl Reader {
                 params,
                 formats,
                 cursor: None,
+                paced: None,
                 held,
                 savepoints: self.explicit.as_ref().map_or(0, OpenExplicit::savepoints),
             },

@@ -27,6 +27,7 @@ pub(super) fn description(
         effect: Effect::Past,
         numbered: false,
         uses_session: false,
+        effects: Default::default(),
         may_reshape: Cell::default(),
         handle: Arc::new(handle),
     }

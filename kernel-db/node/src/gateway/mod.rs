@@ -430,6 +430,7 @@ fn statement(plan: &Arc<CachedPlan>) -> Result<pg::Statement> {
             .returns_rows()
             .then(|| columns.map(column).collect()),
         effect: effect(plan),
+        effects: plan.prepared.effects,
         numbered: plan.numbered(),
         may_reshape: Cell::default(),
         uses_session: plan.prepared.uses_session(),

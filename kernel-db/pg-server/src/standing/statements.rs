@@ -43,6 +43,7 @@ pub(crate) async fn plan(
             effect: Effect::Reads,
             numbered: false,
             uses_session: false,
+            effects: Default::default(),
             may_reshape: Cell::default(),
             handle: Arc::new(()),
         })),

@@ -2,6 +2,7 @@
 //!
 //! DECLARE starts the [query](cursor_query), which streams a large result into a temporary file. A
 //! cursor is therefore insensitive, and can scroll. Its last rows count against `kept_bytes_max`.
+//! A query with locks or volatile functions is [paced](super::paced_query) by FETCH instead.
 //!
 //! Portals and cursors share their names, as in PostgreSQL. Execute reads from a cursor, and the
 //! first FETCH or MOVE turns a portal into a cursor. So does a large result that the client
@@ -10,8 +11,10 @@
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::cursor_query::{self, RunningQuery};
+use super::paced_query::PacedQuery;
 use super::spool::CursorRows;
 use kernel_base::error::{Error, Result};
 
@@ -23,6 +26,7 @@ use crate::portals::Portal;
 use crate::queue::{Cursor, Reply};
 use crate::reader::{Reader, StatementKind, wait};
 use kernel_sql_syntax::utility::{Declare, Direction, Fetch};
+use kernel_sql_types::stream::Effects;
 
 /// The most memory that one FETCH reads from a cursor's file.
 const FETCH_BYTES_MAX: usize = 256 << 20;
@@ -35,6 +39,8 @@ pub(crate) struct OpenCursor {
     /// Of the rows that Execute returns.
     pub formats: Formats,
     rows: CursorRows,
+    /// Present while further rows may come from it, with the memory of `rows`.
+    paced: Option<(PacedQuery, usize)>,
     /// The number of the current row, from 1. It is 0 before the first row, and one more than the
     /// number of rows after the last.
     position: i64,
@@ -165,15 +171,34 @@ impl Reader {
             )
         })?;
         self.enter_transaction().await?;
-        let query = (query, declare.query.trim().into());
-        let (spool, outcome) = cursor_query::start(self, name, query, !declare.with_hold).await?;
-        let rows = CursorRows::spooled(&spool, outcome.rows);
+        let text: Arc<str> = declare.query.trim().into();
+        let mut opened = None;
+        if !declare.with_hold && PacedQuery::suits(&query.statement, Effects::AtStart, self) {
+            let paced = PacedQuery::new(query.clone(), Arc::clone(&text));
+            opened = paced.open(0, self).await?.map(|outcome| (paced, outcome));
+        }
+        let (paced, rows, notices) = if let Some((paced, outcome)) = opened {
+            (
+                Some((paced, 0)),
+                CursorRows::after(0, Vec::new()),
+                outcome.notices,
+            )
+        } else {
+            let started = cursor_query::start(self, name, (query, text), !declare.with_hold);
+            let (spool, outcome) = started.await?;
+            (
+                None,
+                CursorRows::spooled(&spool, outcome.rows),
+                outcome.notices,
+            )
+        };
         let cursor = OpenCursor {
             columns,
             is_binary: declare.is_binary,
             formats: Formats::All(declare.is_binary),
             held: self.remembered.hold(CURSOR_OVERHEAD + rows.memory())?,
             rows,
+            paced,
             position: 0,
             forward_only: declare.forward_only,
             with_hold: declare.with_hold,
@@ -182,7 +207,7 @@ impl Reader {
         };
         self.cursors.by_name.insert(name.clone(), cursor);
         Ok(Outcome {
-            notices: outcome.notices,
+            notices,
             ..done("DECLARE CURSOR", None)
         })
     }
@@ -210,6 +235,22 @@ impl Reader {
             ));
         };
         self.enter_transaction().await?;
+        if portal.cursor.is_none()
+            && portal.paced.is_none()
+            && PacedQuery::suits(statement, Effects::Locks, self)
+        {
+            prepared.allow_reshape(false);
+            let bound = Bound {
+                statement: Rc::clone(statement),
+                params: std::mem::take(&mut portal.params),
+            };
+            let query = PacedQuery::new(self.in_context(bound).await?, prepared.sql.clone());
+            portal.paced = Some((query, 0));
+        }
+        if let Some((_, sent)) = portal.paced {
+            let rows = CursorRows::after(sent, Vec::new());
+            return self.replace_portal(name, portal, (rows, sent), Vec::new());
+        }
         let result = match portal.cursor.take() {
             Some(result) => {
                 // The responses to earlier Execute messages take their rows first.
@@ -244,6 +285,7 @@ impl Reader {
             formats: portal.formats,
             held: self.remembered.hold(CURSOR_OVERHEAD + rows.memory())?,
             rows,
+            paced: portal.paced.map(|(query, _)| (query, 0)),
             position,
             forward_only: true,
             with_hold: false,
@@ -315,7 +357,29 @@ impl Reader {
         {
             cursor_query::await_rows(self, needed).await?;
         }
+        let fetched = self.fetch_paced(name, needed).await;
+        fetched.inspect_err(|_| _ = self.cursors.close(Some(name)))?;
         self.cursors.open(name)?.advance(direction)
+    }
+
+    /// Fetches from a paced query until the cursor has `needed` rows, or all.
+    async fn fetch_paced(&mut self, name: &str, needed: i64) -> Result<()> {
+        let cursor = self.cursors.open(name)?;
+        let count = usize::try_from(needed.saturating_sub(cursor.rows.count())).unwrap_or(0);
+        let Some((query, mut bytes)) = cursor.paced.clone().filter(|_| count > 0) else {
+            return Ok(());
+        };
+        let outcome = Box::pin(query.fetch(count, self)).await?;
+        let cursor = self.cursors.open(name)?;
+        let has_more = outcome.rows.len() == count;
+        if cursor.forward_only {
+            cursor.rows.forget(cursor.position);
+            bytes = cursor.rows.memory();
+        }
+        bytes += cursor.rows.append(outcome.rows);
+        cursor.paced = has_more.then_some((query, bytes));
+        cursor.notices.extend(outcome.notices);
+        cursor.held.resize(CURSOR_OVERHEAD + bytes)
     }
 
     /// The message Execute on a cursor. With `max_rows` 0, it returns all remaining rows.

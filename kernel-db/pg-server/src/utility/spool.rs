@@ -177,6 +177,20 @@ impl CursorRows {
         }
     }
 
+    /// Returns the memory that the rows take.
+    pub fn append(&mut self, mut rows: Vec<Row>) -> usize {
+        let bytes = rows.iter().map(|row| kept_bytes(row)).sum();
+        self.last.append(&mut rows);
+        bytes
+    }
+
+    /// Drops the rows up to number `last`. The result must have no file.
+    pub fn forget(&mut self, last: i64) {
+        let count = (last - self.skipped).clamp(0, self.last.len() as i64);
+        self.last.drain(..count as usize);
+        self.skipped += count;
+    }
+
     pub fn count(&self) -> i64 {
         self.skipped + self.last.len() as i64
     }

@@ -316,6 +316,7 @@ fn plan(sql: &str, oids: &[u32]) -> Result<Statement> {
             false => Effect::Writes,
         },
         numbered: !read_only,
+        effects: Default::default(),
         may_reshape: Cell::default(),
         uses_session: false,
         handle: Arc::new(sql.to_owned()),

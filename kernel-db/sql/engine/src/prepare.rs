@@ -21,6 +21,7 @@ use crate::settings::Moment;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
 use kernel_sql_syntax::parser::Syntax;
+use kernel_sql_types::stream::Effects;
 
 pub use crate::param_scope::{Name, ParamScope, RowFields};
 
@@ -93,6 +94,7 @@ pub struct Prepared {
     pub system_relations: Vec<Arc<crate::catalog::Table>>,
     pub(super) ddl: Option<Box<DdlPlan>>,
     pub plan: Plan,
+    pub effects: Effects,
     /// Made at the first run. None if `plan` has no compiled form.
     pub(super) code: OnceLock<Option<Box<compiled::Statement>>>,
     /// Its form in a call that is recorded or replayed.

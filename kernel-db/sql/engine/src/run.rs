@@ -15,6 +15,7 @@ use bytes::Bytes;
 use crate::Value;
 use crate::catalog::Catalog;
 use crate::exec::advisory::Answers;
+use crate::exec::cursor::Fetch;
 use crate::exec::encoded::EncodedRows;
 use crate::exec::{self, Done, ExecCtx, StatementResult, Stream, SystemTables, TxnState, branch};
 use crate::prepare::Prepared;
@@ -44,6 +45,8 @@ pub enum Input<'a> {
     Params(&'a [Value]),
     /// The rows of an INSERT.
     Rows(&'a EncodedRows),
+    /// The parameters of a cursor's query, and the part of it that runs now.
+    Fetch(&'a [Value], &'a Fetch),
 }
 
 /// What a statement of an open transaction passes on to the next one.
@@ -176,6 +179,7 @@ fn run_one(plan: &Prepared, input: Input<'_>, ctx: &mut ExecCtx<'_>) -> Result<S
         Input::Params(params) if ctx.time == Time::OfStatement => plan.run_plan(ctx, params),
         Input::Params(params) => plan.run(ctx, params),
         Input::Rows(rows) => rows.insert(plan, ctx).map(Done::into_outcome),
+        Input::Fetch(params, fetch) => fetch.run(plan, params, ctx).map(Done::into_outcome),
     })?;
     Ok(StatementResult { notices, ..result })
 }

@@ -16,3 +16,18 @@ pub trait RowStream: Send + Sync {
     /// more rows. The query then ends as if it had reached a LIMIT.
     fn send(&self, rows: Vec<Vec<Value>>) -> Result<bool>;
 }
+
+/// What a query does beside returning rows. It tells a reader who fetches in parts whether the
+/// query may run ahead.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effects {
+    /// Nothing, or the statement is no query.
+    #[default]
+    None,
+    /// All its locks and calls precede its first row.
+    AtStart,
+    /// Each row takes locks.
+    Locks,
+    /// Each row may call a volatile function, and take locks.
+    Calls,
+}

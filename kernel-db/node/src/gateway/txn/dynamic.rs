@@ -185,6 +185,7 @@ impl Gateway {
             let request = Request {
                 encoded: None,
                 stream: None,
+                fetch: None,
                 plan: Arc::clone(plan),
                 params: Arc::clone(params),
                 system: self.views.for_tables(&plan.system_tables).await,

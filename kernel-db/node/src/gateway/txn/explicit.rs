@@ -2,8 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
@@ -29,6 +29,7 @@ use kernel_replication::partition::{TxnEnv, encode_outcome_for};
 use kernel_replication::txn::two_phase::Ended;
 use kernel_replication::txn_manager::{self, Bounds, Recorded, may_pass};
 use kernel_sql::Value;
+use kernel_sql::exec::cursor::Fetch;
 use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::fingerprint::RequestHash;
 use kernel_sql::prepare::{Kind, Prepared, Route};
@@ -57,6 +58,7 @@ struct Submitted {
     encoded: Option<Arc<EncodedRows>>,
     described: Described,
     stream: Option<Arc<dyn RowStream>>,
+    fetch: Option<Fetch>,
     bounds: Bounds,
 }
 
@@ -98,6 +100,12 @@ impl Gateway {
         statement: Submitted,
     ) -> Result<Outcome> {
         let reads_past = matches!(info.access.get(), Access::Past(_));
+        if reads_past && statement.fetch.is_some() {
+            return Err(Error::unsupported(
+                "FETCH under dbos.as_of from an earlier cursor with locks or volatile functions",
+            ));
+        }
+        open.state.close_dropped_cursors();
         if reads_past || statement.plan.prepared.is_timed() && mode.read_only {
             let read = self.read(self.past_read(&open.env, info, &statement)?);
             let mut outcomes = within(&statement.bounds, read)
@@ -112,6 +120,7 @@ impl Gateway {
             encoded,
             described,
             stream,
+            fetch,
             bounds,
         } = statement;
         if mode.read_only {
@@ -143,6 +152,7 @@ impl Gateway {
             params,
             encoded,
             stream,
+            fetch,
             system,
             isolation: match mode.isolation {
                 Isolation::ReadUncommitted | Isolation::ReadCommitted => {
@@ -251,11 +261,12 @@ impl Gateway {
     }
 }
 
-impl ExplicitTxn for GatewayTxn {
-    fn run(
+impl GatewayTxn {
+    fn start(
         &self,
         statement: Bound,
         stream: Option<Arc<dyn RowStream>>,
+        fetch: Option<Fetch>,
     ) -> LocalBoxFuture<'static, Result<Outcome>> {
         let gateway = Rc::clone(&self.gateway);
         let connection = Rc::clone(&self.connection);
@@ -288,6 +299,7 @@ impl ExplicitTxn for GatewayTxn {
                 encoded,
                 described,
                 stream,
+                fetch,
                 bounds,
             };
             let info = &connection.info;
@@ -304,6 +316,25 @@ impl ExplicitTxn for GatewayTxn {
             result
         }
         .boxed_local()
+    }
+}
+
+impl ExplicitTxn for GatewayTxn {
+    fn run(
+        &self,
+        statement: Bound,
+        stream: Option<Arc<dyn RowStream>>,
+    ) -> LocalBoxFuture<'static, Result<Outcome>> {
+        self.start(statement, stream, None)
+    }
+
+    fn fetch(
+        &self,
+        query: Bound,
+        handle: Weak<()>,
+        count: usize,
+    ) -> LocalBoxFuture<'static, Result<Outcome>> {
+        self.start(query, None, Some(Fetch { handle, count }))
     }
 
     fn savepoint(&self) -> usize {

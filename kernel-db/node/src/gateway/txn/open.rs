@@ -31,6 +31,7 @@ use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key, Start};
 use kernel_sql::exec::advisory::SessionCall;
 use kernel_sql::exec::branch::branch_of;
+use kernel_sql::exec::cursor::Fetch;
 use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
 use kernel_sql::exec::{StatementResult, TxnState};
@@ -73,6 +74,8 @@ pub(super) struct Request {
     pub bounds: Bounds,
     pub calls: Rc<RefCell<SessionCalls>>,
     pub stream: Option<Arc<dyn RowStream>>,
+    /// Present if only a part of the query runs.
+    pub fetch: Option<Fetch>,
 }
 
 impl Request {
@@ -143,7 +146,7 @@ impl OpenTxn {
         self.savepoints.truncate(number);
         if let Some((mark, state)) = self.savepoints.last() {
             self.txn.rollback_to(*mark);
-            self.state = state.clone();
+            self.state.return_to(state);
         }
     }
 
@@ -157,7 +160,7 @@ impl OpenTxn {
     }
 
     pub fn memory(&self) -> usize {
-        self.txn.memory()
+        self.txn.memory() + self.state.memory_of_cursors()
     }
 
     pub fn is_broken(&self) -> bool {
@@ -368,6 +371,7 @@ impl Gateway {
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
                 group: self.only_group(&plan, &scope),
                 stream: request.stream_of(&plan),
+                fetch: request.fetch.clone(),
                 hold: request.stream_of(&plan).and_then(|_| open.hold.clone()),
             },
         };
@@ -500,6 +504,7 @@ impl Gateway {
             bounds: bounds.clone(),
             calls: Rc::default(),
             stream: None,
+            fetch: None,
         };
         self.run_in(open, &request).await.map(drop)
     }

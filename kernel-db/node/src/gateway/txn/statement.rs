@@ -2,7 +2,7 @@
 //!
 //! A leader on another node gets its text, its parameters and its environment, and plans it again.
 //! That is possible while the transaction's executor state is only counters: no schema change,
-//! deferred check, notification or advisory lock.
+//! deferred check, notification, advisory lock or cursor.
 
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -27,6 +27,7 @@ use kernel_replication::txn_manager::{Body, Received, declined, gone};
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key, NameScope};
 use kernel_sql::exec::advisory::Answers;
+use kernel_sql::exec::cursor::Fetch;
 use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::exec::{StatementResult, Stream, TxnCounters};
 use kernel_sql::run::{Input, Progress, Run};
@@ -52,6 +53,7 @@ pub(super) struct Statement {
     /// The group whose leader may run it.
     pub group: Option<u32>,
     pub stream: Option<Arc<dyn RowStream>>,
+    pub fetch: Option<Fetch>,
     /// Present with `stream`.
     pub hold: Option<SnapshotHold>,
 }
@@ -71,9 +73,10 @@ impl Statement {
             schema_access: access.as_mut(),
             ..Run::new(store, &mut env, &self.plan.catalog)
         };
-        let input = match &self.encoded {
-            Some(rows) => Input::Rows(rows),
-            None => Input::Params(&self.params),
+        let input = match (&self.encoded, &self.fetch) {
+            (Some(rows), _) => Input::Rows(rows),
+            (None, Some(fetch)) => Input::Fetch(&self.params, fetch),
+            (None, None) => Input::Params(&self.params),
         };
         let execute = || {
             run.statement(&self.plan.prepared, input, self.progress.clone())
@@ -117,12 +120,12 @@ impl Body for Statement {
 
     fn group(&self) -> Option<u32> {
         self.group
-            .filter(|_| self.stream.is_none() && self.encoded.is_none())
+            .filter(|_| self.stream.is_none() && self.encoded.is_none() && self.fetch.is_none())
     }
 
     fn overlay_record(&self) -> Option<&OverlayRecord> {
         let record = self.plan.overlay_record(&self.env);
-        record.filter(|_| self.stream.is_none())
+        record.filter(|_| self.stream.is_none() && self.fetch.is_none())
     }
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
@@ -269,6 +272,7 @@ impl Gateway {
             dynamic: None,
             group: None,
             stream: None,
+            fetch: None,
             hold: None,
         })
     }

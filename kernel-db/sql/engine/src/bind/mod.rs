@@ -197,6 +197,8 @@ pub(super) struct Binder<'a> {
     resolved: Option<Box<view::Resolved>>,
     /// The query of a view is being bound.
     in_view: bool,
+    /// The SELECT being bound has a locking clause.
+    locks_rows: bool,
     authority: access::Authority,
     /// As `Prepared::hides_rows`.
     hides_rows: bool,
@@ -391,6 +393,7 @@ impl<'a> Binder<'a> {
             target_types: Vec::new(),
             resolved: None,
             in_view: false,
+            locks_rows: false,
             authority: access::Authority::default(),
             hides_rows: false,
             system_relations: Vec::new(),
@@ -504,6 +507,7 @@ impl<'a> Binder<'a> {
             kind,
             version: self.catalog.version,
             catalog: Arc::clone(self.catalog),
+            effects: plan.effects(),
             plan,
             code: OnceLock::new(),
             taped_code: OnceLock::new(),

@@ -37,7 +37,12 @@ impl Binder<'_> {
         };
         let limited = query.limit_clause.is_some() || query.fetch.is_some();
         let mut bound = match query.body.as_ref() {
-            SetExpr::Select(select) => self.select(select, order, limited)?,
+            SetExpr::Select(select) => {
+                let outer = std::mem::replace(&mut self.locks_rows, !query.locks.is_empty());
+                let bound = self.select(select, order, limited);
+                self.locks_rows = outer;
+                bound?
+            }
             SetExpr::Query(inner) => {
                 let mut inner = self.query(inner)?;
                 if order.is_empty() && !limited {

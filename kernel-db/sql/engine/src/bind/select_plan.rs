@@ -52,6 +52,7 @@ impl Binder<'_> {
             .flatten();
         let is_view = self.in_view && self.scopes.len() == 1;
         let mergeable = is_view && plain && level.set_calls.is_empty() && bound.sort.is_empty();
+        let as_written = self.locks_rows.then(|| unplanned(&bound.from, &types));
         let unplanned = mergeable.then(|| unplanned(&bound.from, &types));
         let ends = (grouped && bound.group_by.is_empty())
             .then(|| min_max::plan(steps, conditions, &level.calls, &types))
@@ -104,6 +105,7 @@ impl Binder<'_> {
             expands_late,
             matches,
             unplanned,
+            as_written,
             ..Query::new(body, bound.selected.columns)
         })
     }

@@ -15,6 +15,7 @@ mod checked_call;
 pub(super) mod compiled;
 pub mod cost;
 mod counters;
+pub mod cursor;
 mod deferrable_keys;
 mod deferred;
 mod effects;
@@ -122,6 +123,8 @@ pub struct ExecCtx<'a> {
     notice_bytes: u64,
     /// Functions being called.
     depth: u32,
+    /// So many of the outermost of them are procedures and DO blocks.
+    procedure_depth: u32,
     /// The innermost SECURITY DEFINER function being called.
     definer: Option<Arc<FunctionDef>>,
     /// The error that is propagating comes from a RAISE statement, not from the kernel.
@@ -177,6 +180,7 @@ impl<'a> ExecCtx<'a> {
             notices: Vec::new(),
             notice_bytes: 0,
             depth: 0,
+            procedure_depth: 0,
             definer: None,
             raised: false,
             sequences: sequences::Touched::default(),
@@ -233,6 +237,12 @@ impl<'a> ExecCtx<'a> {
     /// Functions being called.
     pub fn depth(&self) -> u32 {
         self.depth
+    }
+
+    /// True in a procedure or a DO block that PostgreSQL would allow to commit: it runs outside of
+    /// any function and of any explicit transaction.
+    pub(crate) fn is_non_atomic(&self) -> bool {
+        self.procedure_depth == self.depth && self.env.clock.statement_us.is_none()
     }
 
     pub fn set_depth(&mut self, depth: u32) {
@@ -441,10 +451,14 @@ fn run_statement(
         }
         Plan::Do(call, verb) => {
             let mut outputs = Vec::new();
-            query::run(call, &Frame::new(params), ctx, &mut |_, row| {
+            let outer = ctx.procedure_depth;
+            ctx.procedure_depth += u32::from(outer == ctx.depth);
+            let called = query::run(call, &Frame::new(params), ctx, &mut |_, row| {
                 outputs.extend((*verb == CALL && !row.is_empty()).then_some(row));
                 Ok(true)
-            })?;
+            });
+            ctx.procedure_depth = outer;
+            called?;
             Ok(Done::new(verb, 0, outputs))
         }
         Plan::Insert(_) | Plan::Update(_) | Plan::Delete(_) if ctx.reads_past() => {

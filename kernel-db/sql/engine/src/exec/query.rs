@@ -18,7 +18,6 @@ use crate::explain::Operator;
 use crate::extensions::batches;
 use crate::plan::{Query, QueryBody, SetKind, SortKey, WindowCall};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::Property;
 
 /// Free stack for one level of subqueries, with its joins and expressions.
 const LEVEL_STACK_BYTES: usize = 512 << 10;
@@ -39,9 +38,9 @@ pub fn run(
     let may_stop = ctx.batch.may_stop;
     ctx.batch.may_stop = query.may_stop(may_stop);
     let result = match frame.outer {
-        None => run_own(query, frame, ctx, sink),
+        None => run_own(query, may_stop, frame, ctx, sink),
         Some(_) => stacker::maybe_grow(LEVEL_STACK_BYTES, 4 * LEVEL_STACK_BYTES, || {
-            run_own(query, frame, ctx, sink)
+            run_own(query, may_stop, frame, ctx, sink)
         }),
     };
     ctx.batch.may_stop = may_stop;
@@ -49,8 +48,10 @@ pub fn run(
     result
 }
 
+/// `is_stopped`: the reader may want only the first rows.
 fn run_own(
     query: &Query,
+    is_stopped: bool,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
     sink: &mut Sink<'_>,
@@ -63,6 +64,12 @@ fn run_own(
     let mut firsts: HashSet<GroupKey> = HashSet::default();
     let (mut kept_firsts, mut kept_seen) = (Kept::new("DISTINCT ON"), Kept::new("DISTINCT"));
     let mut emit = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| limit.pass(row, ctx, sink);
+    if !query.locks.is_empty() {
+        ctx.require_present("lock rows")?;
+        if row_locks::are_needed(query, ctx) {
+            return row_locks::body(query, is_stopped, frame, ctx, &mut emit);
+        }
+    }
     let mut last = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
         ctx.count(query, Operator::Sort, 0, 1);
         if !query.distinct_on.is_empty() {
@@ -89,12 +96,6 @@ fn run_own(
         ctx.count(query, Operator::Body, 0, 1);
         Ok::<_, Error>(new)
     };
-    if !query.locks.is_empty() {
-        ctx.require_present("lock rows")?;
-        if ctx.store.has(Property::MayBeLocked) {
-            return row_locks::body(query, frame, ctx, &mut last);
-        }
-    }
     if query.sort.is_empty() {
         return body(query, frame, ctx, &mut |ctx, row| {
             if distinct(ctx, &row)? {
@@ -175,7 +176,7 @@ pub fn projected(
 
 /// Evaluates the late columns of a projected row: once, or for each result of a postponed
 /// set-returning function. Returns false if the sink has stopped the query.
-fn complete(
+pub(super) fn complete(
     query: &Query,
     mut made: Vec<Value>,
     frame: &Frame<'_>,
@@ -237,7 +238,7 @@ fn body(
 
 /// Rows of FROM, or of its groups, each followed by the results of the window functions.
 #[inline]
-fn input_rows(
+pub(super) fn input_rows(
     query: &Query,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,

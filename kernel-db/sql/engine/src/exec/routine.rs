@@ -30,6 +30,8 @@ struct SqlFunction {
     casts: bool,
     outputs: Outputs,
     set: bool,
+    /// How many rows of the last statement are computed.
+    rows_max: usize,
     /// The result is a record even if it has one column.
     is_row: bool,
     partition_param: Option<usize>,
@@ -68,6 +70,12 @@ pub(super) fn compile_sql_function(
     let touches_no_table = statements
         .iter()
         .all(|s| matches!(s.routing(), Routing::Nothing));
+    // As in PostgreSQL, a query whose WITH clause writes runs to its end.
+    let ends_in_query = matches!(
+        statements.last().map(|last| &last.plan),
+        Some(Plan::Query(_))
+    );
+    let takes_first_row = ends_in_query && !def.returns.set && !returns.is_empty();
     let is_dynamic = statements.iter().any(Prepared::is_dynamic);
     let columns = statements.last().map_or(&[][..], |last| &last.columns);
     let differs = |(column, to): (&Column, &DataType)| column.data_type != *to || to.is_row();
@@ -88,6 +96,7 @@ pub(super) fn compile_sql_function(
         touches_no_table,
         writes: statements.iter().any(Prepared::writes),
         set: def.returns.set,
+        rows_max: if takes_first_row { 1 } else { usize::MAX },
         is_row,
         expression: match (&statements[..], &returns[..]) {
             ([statement], [_]) if may_inline => one_expression(statement),
@@ -219,17 +228,16 @@ impl Procedure for SqlFunction {
     fn call(&self, ctx: &mut ExecCtx<'_>, args: Vec<Value>) -> Result<Returned> {
         let (args, mut rows) = (Pooled::from(args), Rows::none());
         for (n, statement) in self.statements.iter().enumerate() {
+            let is_last = n + 1 == self.statements.len();
+            let rows_max = if is_last { self.rows_max } else { usize::MAX };
             let run = |ctx: &mut ExecCtx<'_>| match &self.source {
                 Some((parsed, scope)) if !statement.dependencies.hold_in(ctx.catalog()) => {
                     let catalog = ctx.catalog().scoped(statement.catalog().scope());
                     let (syntax, text) = &parsed[n];
-                    prepare_syntax(&catalog, syntax, text, scope)?.run_first::<Rows>(
-                        usize::MAX,
-                        ctx,
-                        &args,
-                    )
+                    prepare_syntax(&catalog, syntax, text, scope)?
+                        .run_first::<Rows>(rows_max, ctx, &args)
                 }
-                _ => statement.run_first(usize::MAX, ctx, &args),
+                _ => statement.run_first(rows_max, ctx, &args),
             };
             let done = match self.sites.get(n) {
                 Some(site) => traced(site, (&mut args.to_vec(), Vec::as_slice), ctx, |_, ctx| {

@@ -289,10 +289,11 @@ fn range_rows(
     let scattered = range
         .index
         .is_some_and(|i| table.is_global(&table.indexes[i]));
+    let stops_early = range.stops_early || ctx.batch.is_sparing;
     let mut chunks = Chunks {
         keys: (from, to, slot),
         reverse: range.reverse,
-        chunk: if range.stops_early { 0 } else { FIRST_CHUNK },
+        chunk: if stops_early { 0 } else { FIRST_CHUNK },
         fit: usize::MAX,
         has_more: true,
         fields: fields.filter(|_| range.index.is_none()),
@@ -310,7 +311,7 @@ fn range_rows(
             chunks.order_by_stamp(&mut found, ctx)?;
         }
         if range.index.is_some()
-            && !range.stops_early
+            && !stops_early
             && found.len() > 1
             && ctx.store.has(Property::Prefetches)
         {

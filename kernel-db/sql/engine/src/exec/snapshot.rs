@@ -4,7 +4,7 @@
 //! therefore keeps the earlier value of each key that it, or a function that it calls, writes.
 //! `plan/visibility.rs` chooses these statements and tables. Scans read through the kept values.
 //! Constraints and volatile functions read the current rows. A stable function shares the snapshot
-//! of the statement that calls it.
+//! of the statement that calls it. A cursor keeps a snapshot for as long as it is open.
 
 use std::ops::Bound;
 
@@ -40,6 +40,9 @@ pub(super) struct Snapshot {
     /// The call depth of its statement.
     depth: u32,
     bytes: u64,
+    /// The statement has read the RETURNING rows of a WITH query.
+    has_read_returning: bool,
+    has_callee_writes: bool,
 }
 
 /// The snapshots of the running statement and of the statements that have called it.
@@ -51,6 +54,14 @@ pub(super) struct Snapshots {
 }
 
 impl Snapshot {
+    pub fn depth(&self) -> u32 {
+        self.depth
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     fn covers(&self, key: &[u8]) -> bool {
         let table = key.first_chunk().copied().map(u32::from_be_bytes);
         table.is_some_and(|table| self.tables.contains(table))
@@ -70,6 +81,7 @@ impl Snapshot {
                 before.cloned()
             }
         };
+        self.has_callee_writes |= !is_own;
         let key = Bytes::copy_from_slice(key);
         self.written.insert_mut(key, Written { before, is_own });
     }
@@ -121,6 +133,59 @@ impl<'c> ExecCtx<'c> {
         result
     }
 
+    /// The snapshot of a cursor that opens now. In a stable function it continues the caller's.
+    pub(super) fn cursor_snapshot(&self, tables: Tables) -> Snapshot {
+        Snapshot {
+            tables,
+            depth: self.depth,
+            ..self.snapshot().cloned().unwrap_or_default()
+        }
+    }
+
+    /// Runs a part of a cursor's query.
+    pub(super) fn in_cursor_snapshot<T>(
+        &mut self,
+        snapshot: Snapshot,
+        run: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,
+    ) -> Result<T> {
+        let view = self.snapshots.view.replace(self.snapshots.open.len());
+        self.snapshots.open.push(Snapshot {
+            bytes: 0,
+            ..snapshot
+        });
+        let result = run(self);
+        self.snapshots.open.pop();
+        self.snapshots.view = view;
+        result
+    }
+
+    /// PostgreSQL runs a WITH query that writes when its rows are first read. Locks that come
+    /// earlier do not meet its writes.
+    pub(super) fn note_read_of_returning(&mut self) {
+        if let Some(view) = self.snapshots.view
+            && let Some(snapshot) = self.snapshots.open.get_mut(view)
+        {
+            snapshot.has_read_returning = true;
+        }
+    }
+
+    /// False if [`Self::is_hidden_from_locks`] holds for no key.
+    pub(super) fn hides_rows_from_locks(&self) -> bool {
+        self.snapshot().is_some_and(|snapshot| {
+            snapshot.has_callee_writes
+                || snapshot.has_read_returning && !snapshot.written.is_empty()
+        })
+    }
+
+    /// Whether a locking clause leaves out the row, because its transaction has changed it since
+    /// the snapshot.
+    pub(super) fn is_hidden_from_locks(&self, key: &[u8]) -> bool {
+        self.snapshot().is_some_and(|snapshot| {
+            let written = snapshot.written.get(key);
+            written.is_some_and(|written| snapshot.has_read_returning || !written.is_own)
+        })
+    }
+
     #[inline]
     fn snapshot(&self) -> Option<&Snapshot> {
         self.snapshots.open.get(self.snapshots.view?)
@@ -156,7 +221,7 @@ impl<'c> ExecCtx<'c> {
     /// `is_new`: the key is known to be absent.
     #[inline]
     fn before_write(&mut self, key: &[u8], slot: Option<Slot>, is_new: bool) -> Result<()> {
-        if self.has_snapshots() {
+        if self.has_snapshots() || self.state.cursors.is_some() {
             self.record_write(key, slot, is_new)?;
         }
         Ok(())
@@ -164,9 +229,11 @@ impl<'c> ExecCtx<'c> {
 
     #[cold]
     fn record_write(&mut self, key: &[u8], slot: Option<Slot>, is_new: bool) -> Result<()> {
-        let innermost = self.snapshots.open.iter().rfind(|own| own.lacks(key));
+        let of_cursors = self.state.cursors.iter().flat_map(|all| all.snapshots());
+        let all = self.snapshots.open.iter().chain(of_cursors);
+        let innermost = all.filter(|own| own.lacks(key)).map(|own| own.depth).max();
         let mut before = None;
-        if let Some(depth) = innermost.map(|own| own.depth).filter(|_| !is_new) {
+        if let Some(depth) = innermost.filter(|_| !is_new) {
             let intent = self.store.will_lock(None);
             // The replay of a recorded call repeats only the snapshots inside that call.
             let found = if depth > 0 {
@@ -176,6 +243,13 @@ impl<'c> ExecCtx<'c> {
             };
             self.store.will_lock(intent);
             before = found?;
+        }
+        // The transaction's own bound on its writes limits these.
+        let of_cursors = self.state.cursors.iter_mut();
+        for snapshot in of_cursors.flat_map(|all| all.snapshots_mut()) {
+            if snapshot.covers(key) {
+                snapshot.record(key, before.as_ref(), false);
+            }
         }
         let bytes_max = self.env.budget.result_bytes_max();
         for snapshot in self.snapshots.open.iter_mut().filter(|own| own.covers(key)) {

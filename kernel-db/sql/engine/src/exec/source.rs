@@ -49,10 +49,18 @@ pub fn rows(
             let rows = crate::extensions::system()?.rows(table, ctx)?;
             streamed(rows, ctx, f)
         }
-        Source::Working { id, name, .. } => {
+        Source::Working {
+            id,
+            name,
+            recursive,
+            ..
+        } => {
             let tables = ctx.state.firing.tables.clone();
             if let Some(rows) = tables.as_ref().and_then(|own| own.rows(*id)) {
                 return listed(rows, ctx, f);
+            }
+            if !recursive {
+                ctx.note_read_of_returning();
             }
             let rows = ctx.working(*id);
             let rows = rows.ok_or_else(|| Error::internal(format!("{name} outside of itself")))?;
@@ -151,7 +159,8 @@ pub(super) fn lookups(
     };
     for batch in values.chunks(KEYS_AT_ONCE) {
         ctx.check_trial()?;
-        if batch.len() > 1 && !step.stops_early && ctx.store.has(Property::Prefetches) {
+        let stops_early = step.stops_early || ctx.batch.is_sparing;
+        if batch.len() > 1 && !stops_early && ctx.store.has(Property::Prefetches) {
             let mut wanted = scan::Prefetch::default();
             for value in batch {
                 place(&mut row, value);
@@ -189,8 +198,13 @@ fn query_rows(
         return listed(&rows, ctx, f);
     }
     let mut flow = ControlFlow::Continue(());
+    let may_stop = ctx.batch.may_stop;
     query::run(query, &inner, ctx, &mut |ctx, own| {
-        flow = give(&own, ctx, f)?;
+        // The later steps belong to the outer query.
+        let of_inner = std::mem::replace(&mut ctx.batch.may_stop, may_stop);
+        let given = give(&own, ctx, f);
+        ctx.batch.may_stop = of_inner;
+        flow = given?;
         Ok(flow.is_continue())
     })?;
     Ok(flow)

@@ -22,6 +22,8 @@ pub struct TxnState {
     pub(super) captured: super::capture::Numbers,
     /// A role with a storage quota, and the bytes that the transaction has added to its tables.
     pub(super) growth: (u32, u64),
+    /// None while no cursor is open.
+    pub(super) cursors: Option<Box<super::cursor::OpenCursors>>,
 }
 
 /// A [`TxnState`] that holds nothing else, as it travels between nodes.
@@ -69,16 +71,19 @@ impl TxnState {
             advisory,
             captured,
             growth,
+            cursors,
         } = self;
         let has_lists = !(deferred.is_empty() && outbox.is_empty() && advisory.is_empty());
-        (schema.is_none() && copying.is_none() && !has_lists).then_some(TxnCounters {
-            stamps: *stamps,
-            transaction: captured.transaction,
-            records: captured.records,
-            calls: captured.calls,
-            payer: growth.0,
-            added_bytes: growth.1,
-        })
+        (schema.is_none() && copying.is_none() && cursors.is_none() && !has_lists).then_some(
+            TxnCounters {
+                stamps: *stamps,
+                transaction: captured.transaction,
+                records: captured.records,
+                calls: captured.calls,
+                payer: growth.0,
+                added_bytes: growth.1,
+            },
+        )
     }
 
     /// The state of a transaction whose statements run one by one.

@@ -221,11 +221,27 @@ fn exists(
             row: &[],
             outer: Some(frame),
         };
-        query::run(query, &inner, ctx, &mut |_, _| {
+        let may_stop = std::mem::replace(&mut ctx.batch.may_stop, true);
+        let run = query::run(query, &inner, ctx, &mut |_, _| {
             found = true;
             Ok(false)
-        })?;
+        });
+        ctx.batch.may_stop = may_stop;
+        run?;
         Ok(Value::Bool(found))
     })?;
     Ok(Some(found == Value::Bool(true)))
+}
+
+pub(super) fn all_hold<'e>(
+    conditions: impl IntoIterator<Item = &'e Expr>,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<bool> {
+    for condition in conditions {
+        if truth(condition, frame, ctx)? != Some(true) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

@@ -44,6 +44,9 @@ pub struct Query {
     pub locked_as: Option<String>,
     /// Of a view, into which the outer query may move its conditions.
     pub unplanned: Option<Arc<super::Unplanned>>,
+    /// Of a query with a locking clause: the conditions that a row must still meet if it has
+    /// changed before its lock.
+    pub as_written: Option<Arc<super::Unplanned>>,
     /// Of a view: its oid, and the role that reads it.
     pub view: Option<(u32, u32)>,
     /// Of a query that stands for a table: the positions of that table's primary key, if it has one.
@@ -176,6 +179,7 @@ impl Query {
             table_key: None,
             locked_as: None,
             unplanned: None,
+            as_written: None,
         }
     }
 

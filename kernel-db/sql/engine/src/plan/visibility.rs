@@ -39,7 +39,7 @@ impl Tables {
         self.is_all || self.ids.contains(&id)
     }
 
-    fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         !self.is_all && self.ids.is_empty()
     }
 
@@ -138,6 +138,13 @@ fn is_before_trigger(callee: &Callee) -> bool {
 }
 
 impl Plan {
+    /// The tables that its scans and its stable functions read.
+    pub fn tables_read(&self, catalog: &Arc<Catalog>) -> Tables {
+        let mut found = Found::new(catalog);
+        found.plan(self);
+        Tables::of(found.tables.iter().copied()).union(&stable_reads(&found))
+    }
+
     /// Marks the writes that need row order. Returns the tables of the statement's snapshot, if it
     /// needs one. `found` is the result of a walk over this plan.
     pub fn plan_visibility(&mut self, found: &Found<'_>, catalog: &Arc<Catalog>) -> Option<Tables> {

@@ -219,7 +219,7 @@ pub struct OpenCode {
 
 #[derive(Debug)]
 pub enum CursorSource {
-    Static(Box<Prepared>, Vec<Field>),
+    Static(std::sync::Arc<Prepared>, Vec<Field>),
     Dynamic(Box<ExecuteCode>),
 }
 

@@ -160,7 +160,8 @@ pub(super) fn general_rows(
 impl Select {
     #[inline]
     pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
-        ctx.is_overlay && (!self.locks_rows || ctx.may_skip_row_locks())
+        ctx.is_overlay
+            && (!self.locks_rows || ctx.may_skip_row_locks() && ctx.snapshots.view.is_none())
     }
 
     pub fn run(
@@ -230,7 +231,14 @@ impl Select {
             })
         };
         let _ = match step {
-            Some(step) => each_row(step, self.fields, frame, ctx, emit)?,
+            Some(step) => each_row(
+                step,
+                self.fields,
+                !sorts && rows_max < usize::MAX as u64,
+                frame,
+                ctx,
+                emit,
+            )?,
             None => emit(ctx, &[])?,
         };
         rows.count = rows.len as u64;
@@ -254,6 +262,7 @@ fn checked(rows: Rows, is_result: bool, ctx: &ExecCtx<'_>) -> Result<Rows> {
 fn each_row(
     step: &Step,
     fields: Fields,
+    may_stop: bool,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
     mut emit: impl FnMut(&mut ExecCtx<'_>, &[Value]) -> Result<ControlFlow<()>>,
@@ -270,10 +279,15 @@ fn each_row(
                 emit(ctx, &row)
             })
         }
-        None => source::rows(step, frame, ctx, &mut |ctx, fill| {
-            row.clear();
-            fill(&mut row)?;
-            emit(ctx, &row)
-        }),
+        None => {
+            let outer = std::mem::replace(&mut ctx.batch.may_stop, may_stop);
+            let flow = source::rows(step, frame, ctx, &mut |ctx, fill| {
+                row.clear();
+                fill(&mut row)?;
+                emit(ctx, &row)
+            });
+            ctx.batch.may_stop = outer;
+            flow
+        }
     }
 }

@@ -115,7 +115,7 @@ impl Compiler<'_> {
             CursorQuery::Dynamic(execute) => Ok(CursorSource::Dynamic(self.execute_code(execute)?)),
             CursorQuery::Static(query) => match self.prepare_rows(query)? {
                 (query, columns) if query.returns_rows() && query.kind != Kind::Do => {
-                    Ok(CursorSource::Static(Box::new(query), columns))
+                    Ok(CursorSource::Static(std::sync::Arc::new(query), columns))
                 }
                 _ => {
                     let message = "cannot open this command as a cursor";

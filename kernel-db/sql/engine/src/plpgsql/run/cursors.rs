@@ -1,15 +1,31 @@
-//! The cursors of one call. OPEN reads all rows, as a FOR loop does, and the call's end closes them.
+//! The cursors of one call, whose end closes them. A cursor keeps the rows that it has fetched, so
+//! that it can scroll.
 
-use super::execute::Executed;
+use std::sync::Arc;
+
+use super::execute::as_query;
 use super::{Flow, Run};
 use crate::Value;
-use crate::exec::ExecCtx;
 use crate::exec::compiled::Rows;
+use crate::exec::cursor::QueryCursor;
+use crate::exec::{ExecCtx, row_bytes};
+use crate::plan::Plan;
 use crate::plpgsql::code::{Code, CursorCode, CursorSource, OpenCode, Target};
 use crate::plpgsql::field::Field;
 use crate::plpgsql::scope::Variable;
+use crate::prepare::Prepared;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::plpgsql::ast::Motion;
+
+/// The rows of a cursor that are not fetched yet.
+enum Rest {
+    Query(Box<QueryCursor>),
+    /// A statement that writes, with its parameters. It runs whole at the first fetch.
+    Write(Arc<Prepared>, Vec<Value>),
+    Nothing,
+    /// A fetch has failed.
+    Lost,
+}
 
 struct Cursor {
     name: String,
@@ -17,6 +33,9 @@ struct Cursor {
     number: u64,
     columns: Vec<Field>,
     rows: Rows,
+    /// Of `rows`.
+    bytes: u64,
+    rest: Rest,
     /// From 0, before the first row, to one after the last row.
     position: i64,
     scrolls: bool,
@@ -54,15 +73,52 @@ impl Cursors {
 }
 
 impl Cursor {
+    /// Fetches until it has `needed` rows, or all.
+    fn fill(&mut self, needed: i64, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let count = usize::try_from(needed).map_or(0, |all| all.saturating_sub(self.rows.len()));
+        if count == 0 && !matches!(self.rest, Rest::Lost) {
+            return Ok(());
+        }
+        let (rows, rest) = match std::mem::replace(&mut self.rest, Rest::Lost) {
+            Rest::Query(mut query) => (query.fetch(count, ctx)?, Rest::Query(query)),
+            Rest::Write(statement, params) if statement.dependencies.hold_in(ctx.catalog()) => {
+                (statement.run_quiet(ctx, &params)?.rows, Rest::Nothing)
+            }
+            Rest::Write(..) => {
+                let message = format!("an object that cursor \"{}\" uses was changed", self.name);
+                return Err(Error::new(sqlstate::OBJECT_IN_USE, message));
+            }
+            Rest::Nothing => (Vec::new(), Rest::Nothing),
+            Rest::Lost => {
+                let message = format!("portal \"{}\" cannot be run", self.name);
+                return Err(Error::new(
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    message,
+                ));
+            }
+        };
+        self.rest = rest;
+        for row in rows {
+            self.bytes += row_bytes(&row);
+            self.rows.add(row);
+        }
+        ctx.env.budget.check_result(self.bytes)
+    }
+
     /// Returns the number of the rows that the motion yields.
-    fn advance(&mut self, motion: Motion, count: i64) -> Result<i64> {
-        let last = self.rows.len() as i64;
+    fn advance(&mut self, motion: Motion, count: i64, ctx: &mut ExecCtx<'_>) -> Result<i64> {
         let from = self.position;
-        let to = match motion {
-            Motion::Absolute if count < 0 => (last + 1).saturating_add(count),
+        let needed = match motion {
+            Motion::Absolute if count < 0 && self.scrolls => i64::MAX,
             Motion::Absolute => count,
             Motion::Relative | Motion::Forward => from.saturating_add(count),
             Motion::Backward => from.saturating_sub(count),
+        };
+        self.fill(needed, ctx)?;
+        let last = self.rows.len() as i64;
+        let to = match motion {
+            Motion::Absolute if count < 0 => (last + 1).saturating_add(count),
+            _ => needed,
         };
         let is_backward = to <= from && from > 0 || motion == Motion::Absolute && count < 0;
         if is_backward && !self.scrolls {
@@ -108,13 +164,13 @@ impl Run<'_> {
                     Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message)
                 })?;
                 let index = self.cursors.index(&self.frame[slot])?;
-                self.row_count = self.cursors.open[index].advance(*motion, count)?;
+                self.row_count = self.cursors.open[index].advance(*motion, count, ctx)?;
                 if let Some(targets) = targets {
                     self.store_current(ctx, index, targets)?;
                 }
                 self.set_found(self.row_count > 0);
             }
-            CursorCode::Close => self.close(slot)?,
+            CursorCode::Close => self.close(ctx, slot)?,
             CursorCode::Loop {
                 open,
                 record,
@@ -123,7 +179,7 @@ impl Run<'_> {
             } => {
                 self.open(ctx, slot, open)?;
                 let flow = self.for_cursor(ctx, slot, *record, *target, body)?;
-                return self.close(slot).map(|()| flow);
+                return self.close(ctx, slot).map(|()| flow);
             }
         }
         Ok(Flow::Next)
@@ -139,17 +195,18 @@ impl Run<'_> {
             let value = self.value(ctx, value)?;
             self.store(ctx, place, value)?;
         }
-        let (columns, rows) = match &code.query {
-            CursorSource::Static(query, columns) => (
-                columns.clone(),
-                query.run_first(usize::MAX, ctx, &self.frame)?,
-            ),
-            CursorSource::Dynamic(command) => {
-                let Executed { columns, rows } = self.run_command(ctx, command)?;
-                let message = "cannot open this command as a cursor";
-                let no_rows = || Error::new(sqlstate::INVALID_CURSOR_DEFINITION, message);
-                (columns.ok_or_else(no_rows)?, rows.into())
+        let (statement, columns, params) = match &code.query {
+            CursorSource::Static(query, columns) => {
+                (Arc::clone(query), columns.clone(), self.frame.to_vec())
             }
+            CursorSource::Dynamic(command) => {
+                let query = as_query(self.prepare_command(ctx, command)?)?;
+                (Arc::new(query.statement), query.columns, query.params)
+            }
+        };
+        let rest = match statement.plan {
+            Plan::Query(_) => Rest::Query(Box::new(QueryCursor::open(&statement, &params, ctx)?)),
+            _ => Rest::Write(statement, params),
         };
         self.cursors.opened += 1;
         let number = self.cursors.opened;
@@ -160,16 +217,20 @@ impl Run<'_> {
             name,
             number,
             columns,
-            rows,
+            rows: Rows::none(),
+            bytes: 0,
+            rest,
             position: 0,
             scrolls: code.scrolls,
         });
         Ok(())
     }
 
-    fn close(&mut self, slot: usize) -> Result<()> {
+    fn close(&mut self, ctx: &mut ExecCtx<'_>, slot: usize) -> Result<()> {
         let index = self.cursors.index(&self.frame[slot])?;
-        self.cursors.open.swap_remove(index);
+        if let Rest::Query(query) = self.cursors.open.swap_remove(index).rest {
+            query.close(ctx);
+        }
         Ok(())
     }
 
@@ -198,7 +259,7 @@ impl Run<'_> {
         let mut found = false;
         let flow = loop {
             let index = self.cursors.index(&self.frame[slot])?;
-            if self.cursors.open[index].advance(Motion::Relative, 1)? == 0 {
+            if self.cursors.open[index].advance(Motion::Relative, 1, ctx)? == 0 {
                 break Flow::Next;
             }
             found = true;

@@ -1,12 +1,13 @@
 //! Statements that are planned when they run: EXECUTE, and all statements of a procedure with DDL.
 
+use super::loops::LoopRows;
 use super::{Flow, Run};
 use crate::exec::ExecCtx;
 use crate::plpgsql::code::{Destination, ExecuteCode, RowTarget};
 use crate::plpgsql::compile::{LateBody, LateCompiler};
 use crate::plpgsql::field::{Field, result_fields};
 use crate::plpgsql::scope::Variable;
-use crate::prepare::{Kind, prepare_syntax};
+use crate::prepare::{Kind, Prepared, prepare_syntax};
 use crate::{Value, text};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_many;
@@ -16,12 +17,20 @@ const TEXT_BYTES_PER_STEP: usize = 4;
 /// The steps that even the shortest statement takes to parse and plan.
 const STATEMENT_STEPS: usize = 100;
 
-/// The result of a command's last statement.
-#[derive(Default)]
-pub(super) struct Executed {
-    /// None if the statement returns no rows.
-    pub columns: Option<Vec<Field>>,
-    pub rows: Vec<Vec<Value>>,
+/// The last statement of a command, which has not run yet.
+pub(super) struct Command {
+    pub statement: Prepared,
+    pub columns: Vec<Field>,
+    pub params: Vec<Value>,
+}
+
+/// 42P11 unless the command returns rows.
+pub(super) fn as_query(command: Option<Command>) -> Result<Command> {
+    let query = command.filter(|command| command.statement.returns_rows());
+    query.ok_or_else(|| {
+        let message = "cannot open this command as a cursor";
+        Error::new(sqlstate::INVALID_CURSOR_DEFINITION, message)
+    })
 }
 
 fn not_late() -> Error {
@@ -56,18 +65,18 @@ impl<'p> Run<'p> {
     }
 
     pub(super) fn execute(&mut self, ctx: &mut ExecCtx<'_>, code: &ExecuteCode) -> Result<Flow> {
-        let Executed { columns, rows } = self.run_command(ctx, code)?;
-        let no_cursor = || {
-            Error::new(
-                sqlstate::INVALID_CURSOR_DEFINITION,
-                "cannot open this command as a cursor",
-            )
-        };
+        let command = self.prepare_command(ctx, code)?;
         match &code.destination {
-            Destination::Nowhere => {}
+            Destination::Nowhere => {
+                self.run_command(ctx, command.as_ref())?;
+            }
             Destination::Into { strict, targets } => {
+                // As in PostgreSQL, and unlike SELECT INTO, it computes all rows.
+                let rows = self.run_command(ctx, command.as_ref())?;
+                let query = command.filter(|command| command.statement.returns_rows());
                 let message = "INTO used with a command that cannot return data";
-                let columns = columns.ok_or_else(|| Error::syntax(message))?;
+                let query = query.ok_or_else(|| Error::syntax(message))?;
+                let columns = query.columns;
                 match rows.len() {
                     0 if *strict => {
                         return Err(Error::new(
@@ -92,13 +101,15 @@ impl<'p> Run<'p> {
                 target,
                 body,
             } => {
-                let columns = columns.ok_or_else(no_cursor)?;
-                let places = self.places(targets, &columns)?;
-                return self.for_rows(ctx, *target, rows.into(), &places, body);
+                let query = as_query(command)?;
+                let rows = LoopRows::open(&query.statement, &query.params, ctx)?;
+                let places = self.places(targets, &query.columns)?;
+                return self.for_loop_rows(ctx, *target, rows, &places, body);
             }
             Destination::Result => {
-                let columns = columns.ok_or_else(no_cursor)?;
-                self.compiler()?.check_result(&columns)?;
+                let query = as_query(command)?;
+                let rows = self.run_command(ctx, Some(&query))?;
+                self.compiler()?.check_result(&query.columns)?;
                 self.return_rows(ctx, rows.into())?;
             }
         }
@@ -111,12 +122,27 @@ impl<'p> Run<'p> {
         Ok(places)
     }
 
-    /// Runs the statements of the command. Each is planned after the one before it has run.
-    pub(super) fn run_command(
+    fn run_command(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        command: Option<&Command>,
+    ) -> Result<Vec<Vec<Value>>> {
+        let Some(command) = command else {
+            self.row_count = 0;
+            return Ok(Vec::new());
+        };
+        let done = command.statement.run_quiet(ctx, &command.params)?;
+        self.row_count = i64::try_from(done.count).unwrap_or(i64::MAX);
+        Ok(done.rows)
+    }
+
+    /// Runs the statements of the command but the last. Each is planned after the one before it
+    /// has run. None if there is no statement.
+    pub(super) fn prepare_command(
         &mut self,
         ctx: &mut ExecCtx<'_>,
         code: &ExecuteCode,
-    ) -> Result<Executed> {
+    ) -> Result<Option<Command>> {
         let command = text::to_text(&code.command.eval(ctx, &self.frame)?);
         let command = command.ok_or_else(|| {
             Error::new(
@@ -130,24 +156,23 @@ impl<'p> Run<'p> {
         let scope = self.compiler()?.command_scope(&types);
         let steps = STATEMENT_STEPS + command.len() / TEXT_BYTES_PER_STEP;
         ctx.env.budget.step(steps as u64)?;
-        let mut last = Executed::default();
-        self.row_count = 0;
+        let mut last: Option<(Prepared, _)> = None;
         for (statement, text) in parse_many(&command)? {
+            if let Some((earlier, _)) = &last {
+                earlier.run_quiet(ctx, &params)?;
+            }
             self.compiler()?.follow(ctx.env.context.as_ref());
             let catalog = self.compiler()?.scoped(ctx.catalog());
             let prepared = prepare_syntax(&catalog, &statement, &text, &scope)?;
             if matches!(prepared.kind, Kind::Session(_)) {
                 return Err(Error::unsupported("a session command in EXECUTE"));
             }
-            let done = prepared.run_quiet(ctx, &params)?;
-            self.row_count = i64::try_from(done.count).unwrap_or(i64::MAX);
-            last = Executed {
-                columns: prepared
-                    .returns_rows()
-                    .then(|| result_fields(&prepared, &statement, &|_| None)),
-                rows: done.rows,
-            };
+            last = Some((prepared, statement));
         }
-        Ok(last)
+        Ok(last.map(|(statement, syntax)| Command {
+            columns: result_fields(&statement, &syntax, &|_| None),
+            statement,
+            params,
+        }))
     }
 }

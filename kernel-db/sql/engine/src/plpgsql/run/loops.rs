@@ -5,8 +5,66 @@ use super::{Flow, Run};
 use crate::Value;
 use crate::exec::ExecCtx;
 use crate::exec::compiled::Rows;
+use crate::exec::cursor::{QueryCursor, is_error_of_row};
+use crate::plan::Plan;
 use crate::prepare::{Prepared, PreparedExpr};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::stream::Effects;
+
+/// The rows that PostgreSQL fetches for a loop over a query: at first, and then each time.
+const FIRST_BATCH_ROWS: usize = 10;
+const BATCH_ROWS: usize = 50;
+
+fn batch_rows(has_begun: bool, ctx: &ExecCtx<'_>) -> usize {
+    if ctx.is_non_atomic() {
+        1
+    } else if has_begun {
+        BATCH_ROWS
+    } else {
+        FIRST_BATCH_ROWS
+    }
+}
+
+/// The rows of a loop over a query. They are those of the loop's start.
+pub(super) enum LoopRows {
+    All(Rows),
+    InBatches(Box<QueryCursor>),
+}
+
+impl LoopRows {
+    /// Runs the query at once, unless a loop that ends early could tell.
+    #[inline]
+    pub fn open(query: &Prepared, params: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Self> {
+        let notices = ctx.notices.len();
+        match query.effects {
+            Effects::None | Effects::AtStart => match query.run_first(usize::MAX, ctx, params) {
+                Ok(rows) => return Ok(Self::All(rows)),
+                Err(error) if may_be_unreached(query, &error) => {}
+                Err(error) => return Err(error),
+            },
+            // Most such loops end within their first batch. The others take its locks again.
+            Effects::Locks => {
+                let count = batch_rows(false, ctx);
+                let rows: Rows = query.run_first(count, ctx, params)?;
+                if rows.len() < count {
+                    return Ok(Self::All(rows));
+                }
+            }
+            Effects::Calls => {}
+        }
+        ctx.notices.truncate(notices);
+        let cursor = QueryCursor::open(query, params, ctx)?;
+        Ok(Self::InBatches(Box::new(cursor)))
+    }
+}
+
+/// True if the query can run again, and the loop may end before the row that has failed.
+fn may_be_unreached(query: &Prepared, error: &Error) -> bool {
+    matches!(query.plan, Plan::Query(_))
+        && query.effects == Effects::None
+        && !query.writes()
+        && is_error_of_row(error)
+}
 
 impl Run<'_> {
     pub(super) fn case(
@@ -114,7 +172,6 @@ impl Run<'_> {
         }
     }
 
-    /// All rows are read before the first round: the loop sees the query's state at its start.
     pub(super) fn for_query(
         &mut self,
         ctx: &mut ExecCtx<'_>,
@@ -123,11 +180,59 @@ impl Run<'_> {
         into: &RowTarget,
         body: &[Code],
     ) -> Result<Flow> {
-        let rows = query.run_first(usize::MAX, ctx, &self.frame)?;
-        self.for_rows(ctx, target, rows, into, body)
+        let rows = LoopRows::open(query, &self.frame, ctx)?;
+        self.for_loop_rows(ctx, target, rows, into, body)
     }
 
-    pub(super) fn for_rows(
+    #[inline]
+    pub(super) fn for_loop_rows(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        target: Target,
+        rows: LoopRows,
+        into: &RowTarget,
+        body: &[Code],
+    ) -> Result<Flow> {
+        match rows {
+            LoopRows::All(rows) => self.for_rows(ctx, target, rows, into, body),
+            LoopRows::InBatches(cursor) => self.for_batches(ctx, target, *cursor, into, body),
+        }
+    }
+
+    #[inline(never)]
+    fn for_batches(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        target: Target,
+        mut cursor: QueryCursor,
+        into: &RowTarget,
+        body: &[Code],
+    ) -> Result<Flow> {
+        let mut found = false;
+        let flow = 'batches: loop {
+            let count = batch_rows(found, ctx);
+            let rows = cursor.fetch(count, ctx)?;
+            let is_last = rows.len() < count;
+            for mut row in rows {
+                found = true;
+                self.store_result(ctx, into, &mut row)?;
+                if let Some(flow) = self.round(ctx, target, body)? {
+                    break 'batches flow;
+                }
+            }
+            if is_last {
+                break Flow::Next;
+            }
+        };
+        cursor.close(ctx);
+        if !found {
+            self.store_row(ctx, into, &mut [])?;
+        }
+        self.set_found(found);
+        Ok(flow)
+    }
+
+    fn for_rows(
         &mut self,
         ctx: &mut ExecCtx<'_>,
         target: Target,

@@ -88,7 +88,9 @@ impl Procedure for Program {
                 let (mut compiler, body) = LateCompiler::new(program);
                 compiler.unpack_arguments(&mut run.frame)?;
                 run.late = Some(Box::new(compiler));
-                run.late(ctx, &body)?
+                let flow = run.late(ctx, &body)?;
+                ctx.state.close_cursors_of_call(ctx.depth());
+                flow
             }
         };
         run.finish()
