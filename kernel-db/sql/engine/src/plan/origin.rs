@@ -45,6 +45,21 @@ fn place_of(expr: &Expr) -> Option<usize> {
 }
 
 fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> {
+    if let QueryBody::SetOperation { left, right, .. } = &query.body {
+        let left = of_query(left, index, data_type)?;
+        let right = of_query(right, index, data_type)?;
+        let is_same = left.type_modifier == right.type_modifier && left.domain == right.domain;
+        return computed(left.type_modifier, left.domain).filter(|_| is_same);
+    }
+    let QueryBody::Select {
+        steps,
+        grouping,
+        project,
+        ..
+    } = &query.body
+    else {
+        return None;
+    };
     match project.get(index)? {
         Expr::Cast {
             to,
