@@ -10,6 +10,8 @@ use crate::catalog::FunctionDef;
 pub struct RowFields {
     /// Their names and slots; none if nothing was assigned to a record yet.
     pub fields: Vec<(String, usize)>,
+    /// One for each field.
+    pub modifiers: Vec<Option<u32>>,
     /// The slot of a boolean. Unless it is true, the variable is NULL.
     pub mark: Option<usize>,
     /// The id of the composite type that it was declared with.

@@ -10,7 +10,7 @@ use sqlparser::ast;
 
 use super::coerce::{cast_expr, with_fields};
 use super::record_fields::table_of;
-use super::rows::{field_of, with_names};
+use super::rows::{field_of, never_missing, with_names};
 use super::{Binder, Typed};
 use crate::cast::{CastContext, Names};
 use crate::catalog::ColumnDef;
@@ -198,7 +198,7 @@ impl Binder<'_> {
             ));
         }
         let declared = self.declared_type(&base);
-        let base = self.with_result_fields(base)?;
+        let base = self.with_result_fields(never_missing(base))?;
         if !name.ends_with("set") {
             let filled = self.builtin(name, vec![base, json])?;
             return Ok(Typed::new(self.in_domain(filled.expr, declared)?, of));

@@ -300,6 +300,16 @@ pub(super) fn with_names_unless(record: Expr, names: Record, may_be_missing: Exp
     Typed::new(Expr::call(named_record(), args), DataType::Record)
 }
 
+/// Turns a whole row that is NULL into a row of NULLs, which still describes its fields.
+pub(super) fn never_missing(mut row: Typed) -> Typed {
+    if let Expr::Function { function, args } = &mut row.expr
+        && function.name == NAMED_RECORD
+    {
+        args[2] = Expr::Const(Value::Bool(false));
+    }
+    row
+}
+
 /// Whether this is the whole row of a table or of a record variable.
 fn is_whole_row(expr: &Expr) -> bool {
     matches!(expr, Expr::Function { function, .. } if function.name == NAMED_RECORD)

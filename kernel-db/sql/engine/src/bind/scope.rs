@@ -257,7 +257,8 @@ impl Binder<'_> {
                 let column = |(name, slot): &(String, usize)| (name.clone(), self.slot_type(*slot));
                 with_names_unless(
                     Expr::Row(values.collect()),
-                    Record::describing(row.fields.iter().map(column).collect(), row.row_type),
+                    Record::describing(row.fields.iter().map(column).collect(), row.row_type)
+                        .with_modifiers(row.modifiers.iter().copied()),
                     may_be_null,
                 )
             }

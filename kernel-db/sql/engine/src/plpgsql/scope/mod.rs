@@ -273,7 +273,9 @@ impl Scopes {
                     let name = format!("{prefix}.{field}");
                     names.insert(name, prepare::Name::Slot(*slot));
                 }
+                let slots = self.shape(record).iter().map(|(_, at)| &self.slots[*at]);
                 let row = RowFields {
+                    modifiers: slots.map(|slot| slot.of.modifier).collect(),
                     fields: self.shape(record).clone(),
                     mark: self.is_row(record).then(|| self.mark(record)),
                     row_type: self.row_type(record),
