@@ -13,6 +13,7 @@ use kernel_sql_types::settings::{
     check, definition, definitions, is_custom, too_many, unrecognized,
 };
 pub use kernel_sql_types::settings::{SERVER_VERSION, severity_rank};
+use kernel_sql_types::time::style::complete_date_style;
 
 /// Setting that is the highest timestamp seen by the node, in hybrid logical microseconds.
 pub const SEEN: &str = "dbos.seen";
@@ -68,6 +69,7 @@ impl Settings {
 
     /// A checked value from the database or the node. The startup message overrides it.
     pub fn inherit(&mut self, name: String, value: String) {
+        let value = complete_date_style(&name, value, None);
         self.values.entry(name).or_insert(value);
         self.startup.clone_from(&self.values);
     }
@@ -95,6 +97,7 @@ impl Settings {
         if before.is_none() && self.values.len() >= SETTINGS_MAX {
             return Err(too_many());
         }
+        let value = value.map(|value| complete_date_style(&key, value, before.as_deref()));
         if local {
             self.local.entry(key.clone()).or_insert(before);
         } else {

@@ -257,9 +257,12 @@ fn set_config(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
         // The rest of the function would go on reading at the old time.
         settings::refuse_as_of(name, "inside a function")?;
     }
+    let key = name.to_lowercase();
+    let current = ctx.context().and_then(|context| context.setting(&key));
+    let value = settings::check(name, args.get(1).and_then(Value::as_str))?;
     let change = SettingChange {
-        name: name.to_lowercase(),
-        value: settings::check(name, args.get(1).and_then(Value::as_str))?,
+        value: value.map(|value| crate::time::style::complete_date_style(&key, value, current)),
+        name: key,
         local: args.get(2) == Some(&Value::Bool(true)),
     };
     let implied = Caller::of(ctx).implied_by(&change)?;

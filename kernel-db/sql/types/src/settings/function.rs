@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{check, editable, joined};
 use crate::quote::{identifier_list, plain_literal, quoted_identifier};
+use crate::time::style::complete_date_style;
 use kernel_base::context::Context;
 
 /// A clause as the catalogue stores it and `pg_get_functiondef` prints it: `name TO 'a', 'b'`.
@@ -58,6 +59,8 @@ impl Overridden {
         let (context, mut names) = (editable(context), Vec::new());
         for (name, value) in clauses.iter().filter_map(|clause| parse_clause(clause)) {
             if let Ok(value) = check(&name, Some(&value)) {
+                let current = context.setting(&name);
+                let value = value.map(|value| complete_date_style(&name, value, current));
                 context.put(&name, value);
                 context.changes.retain(|change| change.name != name);
                 names.push(name);

@@ -30,6 +30,8 @@ const SETTINGS: [(&str, &str); 4] = [
     ("bytea_output", "hex"),
 ];
 
+const DATE_STYLE: (&str, &str) = SETTINGS[1];
+
 /// The settings that change a cast which an index may contain.
 pub const OUTPUT: [(&str, &str); 2] = [SETTINGS[2], SETTINGS[3]];
 
@@ -181,13 +183,19 @@ pub fn time_zone_setting(value: &str) -> Result<String> {
     Zone::canonical_name(value).ok_or_else(|| invalid_setting("TimeZone", value))
 }
 
-/// Validates a value of `DateStyle`. A value that names no field order means MDY.
+/// Validates a value of `DateStyle`. A value that names no field order becomes `ISO`, which
+/// [`complete_date_style`] completes when it takes effect.
 pub fn date_style_setting(value: &str) -> Result<String> {
     let mut order = None;
-    for word in value.split(',') {
+    let mut fallback = "ISO";
+    for word in value.split(',').filter(|_| !value.trim().is_empty()) {
         let named = match word.trim().trim_matches('"').to_ascii_lowercase().as_str() {
             "iso" => continue,
-            "mdy" | "us" | "noneuro" | "noneuropean" | "default" => "MDY",
+            "default" => {
+                fallback = DATE_STYLE.1;
+                continue;
+            }
+            "mdy" | "us" | "noneuro" | "noneuropean" => "MDY",
             "dmy" | "euro" | "european" => "DMY",
             "ymd" => "YMD",
             "sql" | "postgres" | "german" => {
@@ -199,7 +207,16 @@ pub fn date_style_setting(value: &str) -> Result<String> {
             return Err(invalid_setting("DateStyle", value));
         }
     }
-    Ok(format!("ISO, {}", order.unwrap_or("MDY")))
+    Ok(order.map_or_else(|| fallback.to_string(), |order| format!("ISO, {order}")))
+}
+
+/// The value to store for the setting with the lower-case `name`. A `DateStyle` without a field
+/// order keeps that of `current`.
+pub fn complete_date_style(name: &str, value: String, current: Option<&str>) -> String {
+    if name == DATE_STYLE.0 && value == "ISO" {
+        return current.unwrap_or(DATE_STYLE.1).to_string();
+    }
+    value
 }
 
 /// Validates a value of `IntervalStyle` and returns its canonical form.
