@@ -200,6 +200,7 @@ fn to_char(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
             other => writer.item(other),
         }
     }
+    writer.out.truncate(writer.end.unwrap_or(usize::MAX));
     Ok(writer.out.into())
 }
 
@@ -303,6 +304,9 @@ struct Writer<'a> {
     in_number: bool,
     position: usize,
     next_digit: usize,
+    /// The length of `out` at the first position for which the number has no character, as at a
+    /// point without decimals. PostgreSQL's result ends there.
+    end: Option<usize>,
     out: String,
 }
 
@@ -337,6 +341,7 @@ impl<'a> Writer<'a> {
             in_number: false,
             position: 0,
             next_digit: 0,
+            end: None,
             out: String::new(),
         }
     }
@@ -401,10 +406,11 @@ impl<'a> Writer<'a> {
                 _ if self.last_shown.is_some_and(|last| self.next_digit > last) && !is_forced => {}
                 _ if is_lone_zero && ends_with_point => self.out.push('0'),
                 _ if is_lone_zero => self.blank(),
-                digit => {
-                    self.out.extend(digit.map(|digit| char::from(*digit)));
+                Some(digit) => {
+                    self.out.push(char::from(*digit));
                     self.in_number = true;
                 }
+                None => self.end = self.end.or(Some(self.out.len())),
             }
             self.next_digit += 1;
         } else if is_padded_with_zero {

@@ -83,6 +83,7 @@ impl Binder<'_> {
                 "a percentile whose fraction reads a column",
             ));
         }
+        let of_arguments = self.collation;
         let mut order = Vec::with_capacity(call.order.len());
         for key in call.order {
             let bound = self.expr(&key.expr)?;
@@ -96,11 +97,22 @@ impl Binder<'_> {
         if call.distinct {
             check_distinct(&args, &order)?;
         }
+        if !is_ordered_set(&call.name) {
+            self.collation = of_arguments;
+        }
+        let place_of = |key: &Expr| args.iter().position(|arg| arg.expr == *key);
+        let sorted_arguments = Vec::from_iter(order.iter().map(|(key, ..)| place_of(key)));
         let mut cast = Vec::with_capacity(args.len());
         for (arg, to) in args.into_iter().zip(aggregate.args.clone()) {
             let from = arg.data_type;
             let expr = self.coerce(arg, to, CastContext::Explicit)?;
             cast.push(expr.ok_or_else(|| cannot_cast(from, to))?);
+        }
+        // As in PostgreSQL, a key that is an argument sorts as the type that the aggregate takes.
+        for ((key, ..), place) in order.iter_mut().zip(sorted_arguments) {
+            if let Some(argument) = place.and_then(|place| cast.get(place)) {
+                key.clone_from(argument);
+            }
         }
         let filter = match call.filter {
             Some(filter) => {

@@ -73,3 +73,27 @@ fn literal_modifier(literal: &ast::Interval) -> Option<Modifier> {
     };
     Modifier::new(fields, precision)
 }
+
+/// 0A000 if an entry of a select list ends like `interval '3' days`. PostgreSQL reads three seconds
+/// and a column alias there, which the author hardly means.
+pub(super) fn refuse_unit_as_alias(mut entry: &ast::Expr) -> Result<()> {
+    while let ast::Expr::BinaryOp { right: last, .. }
+    | ast::Expr::UnaryOp { expr: last, .. }
+    | ast::Expr::Between { high: last, .. }
+    | ast::Expr::IsDistinctFrom(_, last)
+    | ast::Expr::IsNotDistinctFrom(_, last) = entry
+    {
+        entry = last;
+    }
+    match entry {
+        ast::Expr::Interval(literal)
+            if literal.last_field.is_none()
+                && literal.leading_precision.is_none()
+                && literal_modifier(literal).is_none() =>
+        {
+            Err(Error::unsupported(format!("{literal} at the end of a result column"))
+                .hint("put the unit into the string, as in interval '3 days'"))
+        }
+        _ => Ok(()),
+    }
+}

@@ -165,6 +165,9 @@ impl Binder<'_> {
                     );
                 }
                 SelectItem::UnnamedExpr(e) => {
+                    if !self.authority.is_stored {
+                        super::interval::refuse_unit_as_alias(e)?;
+                    }
                     if let Some(record) = expanded_record(e) {
                         for (name, field) in self.all_fields(record)? {
                             self.add_column(&mut selected, field, name, types)?;
