@@ -18,6 +18,8 @@ pub fn raise_active(active: u32) {
 pub enum Format {
     /// `Lock::session`, and a partition's record that sessions hold advisory locks.
     SessionLocks,
+    /// A `ctid` with 64 bits of checksum.
+    LongChecksums,
     /// `Database::had_roles`.
     DroppedRoles,
     /// `Stage::amendments`: the rows that a rollback keeps.
@@ -41,6 +43,7 @@ impl Format {
     pub const fn since(self) -> u32 {
         match self {
             Self::SessionLocks => 16,
+            Self::LongChecksums => 16,
             Self::DroppedRoles => 16,
             Self::RollbackAmendments => 16,
             Self::IrreversibleTables => 16,

@@ -25,6 +25,9 @@ async fn a_ctid_stays_within_the_range_of_postgresqls() {
     assert_eq!(query(&client, outside).await, "0");
     let found = "SELECT count(*) FROM n WHERE ctid IN (SELECT id FROM ids)";
     assert_eq!(query(&client, found).await, "9000");
+    query(&client, "UPDATE n SET note = 'changed'").await;
+    let stale = format!("{found} AND k >= 2147483648");
+    assert_eq!(query(&client, &stale).await, "0");
 
     for sql in [
         "SELECT ctid FROM named WHERE k = 'a'",

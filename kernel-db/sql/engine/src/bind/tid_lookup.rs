@@ -22,12 +22,12 @@ impl Expr {
         let Self::Function { function, args } = self else {
             return None;
         };
-        let (row_id::CTID, [Self::Const(count), columns @ ..]) = (function.name, &args[..]) else {
+        let (row_id::CTID, [Self::Const(count), _, columns @ ..]) = (function.name, &args[..]) else {
             return None;
         };
         let key = columns
             .iter()
-            .zip(&function.args[1..])
+            .zip(&function.args[2..])
             .take(count.as_int()? as usize);
         let key = key.map_while(|(column, of)| match column {
             Self::Column(place) if tid::is_readable(*of) => Some((*place, *of)),

@@ -7,7 +7,8 @@ use super::{Args, Function, Volatility};
 
 pub const CTID: &str = "ctid";
 
-/// Takes the number of key columns, the key's values, and the row's values.
+/// Takes the number of key columns, whether the key is a hidden row id, the key's values, and the
+/// row's values.
 pub fn ctid(args: Vec<DataType>) -> Function {
     Function {
         name: CTID,
@@ -16,8 +17,8 @@ pub fn ctid(args: Vec<DataType>) -> Function {
         strict: false,
         volatility: Volatility::Immutable,
         eval: |args, _| {
-            let (key, row) = args[1..].split_at(args.int(0)? as usize);
-            Ok(tid::of_row(key, row))
+            let (key, row) = args[2..].split_at(args.int(0)? as usize);
+            Ok(tid::of_row(key, row, args[1] == Value::Bool(true)))
         },
     }
 }

@@ -7,8 +7,8 @@
 //! | Key | Bytes, big-endian |
 //! |---|---|
 //! | one integer in `0..2^31` | the key as the block number, and 15 bits of checksum as the offset |
-//! | one integer in `2^31..2^42` | a block from 2^31 on; the offset has 11 bits of key and 4 of checksum |
-//! | any other | [`LONG`], the key's values, and 16 bits of checksum |
+//! | a hidden row id in `2^31..2^42` | a block from 2^31 on; the offset has 11 bits of key and 4 of checksum |
+//! | any other | [`LONG`], the key's values, and 64 bits of checksum |
 //!
 //! Clients read an offset as a signed number, so it is within 1 to 32,767. PostgreSQL's `tid` has six
 //! bytes. A longer one has no binary form, and its text has the rest in a third, hex field.
@@ -94,7 +94,11 @@ fn parse(text: &str) -> Option<Vec<u8>> {
 }
 
 /// The `ctid` of a row. It is NULL for the missing side of an outer join.
-pub fn of_row(key: &[Value], row: &[Value]) -> Value {
+///
+/// Every table without a key reaches large row ids in time. They keep the six bytes, so that
+/// clients can go on reading them in binary.
+pub fn of_row(key: &[Value], row: &[Value], is_row_id: bool) -> Value {
+    let has_long_sums = kernel_base::format::Format::LongChecksums.is_active();
     let number = match key {
         [Value::Null, ..] => return Value::Null,
         [only] if only.data_type().is_int() => only.as_int(),
@@ -106,14 +110,18 @@ pub fn of_row(key: &[Value], row: &[Value]) -> Value {
     let narrow = 1 + (sum % 0xf) as i64;
     let head = match number {
         Some(number @ 0..SMALL_END) => number << 16 | i64::from(wide),
-        Some(number @ SMALL_END..LARGE_END) => {
+        Some(number @ SMALL_END..LARGE_END) if is_row_id || !has_long_sums => {
             let block = SMALL_END + ((number - SMALL_END) >> OFFSET_KEY_BITS);
             block << 16 | (number % (1 << OFFSET_KEY_BITS)) << 4 | narrow
         }
         _ => {
             let mut bytes = LONG.to_vec();
             value::put_all(&mut bytes, key);
-            bytes.extend(wide.to_be_bytes());
+            if has_long_sums {
+                bytes.extend(sum.to_be_bytes());
+            } else {
+                bytes.extend(wide.to_be_bytes());
+            }
             return Value::packed(DataType::Tid, bytes);
         }
     };
