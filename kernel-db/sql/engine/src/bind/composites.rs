@@ -182,7 +182,7 @@ impl Binder<'_> {
         let fields = call.def.result_fields(self.catalog)?;
         let described = Record::describing(call.def.result_columns(), None)
             .with_modifiers(fields.iter().map(|field| field.max_len));
-        Ok(with_names(row.expr, described, false))
+        Ok(with_names(row.expr, described))
     }
 
     /// `json_populate_record`, `json_populate_recordset`, and the same for `jsonb`.

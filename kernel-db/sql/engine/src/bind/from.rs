@@ -103,6 +103,7 @@ impl Binder<'_> {
         if keeps_right(item) && !self.scope()?.tables.is_empty() {
             return self.nested_join(item, None, JoinKind::Inner, from);
         }
+        self.scope()?.has_later_outer_join |= keeps_right(item);
         let left = self.scope()?.columns.len();
         self.relation(&item.relation, JoinKind::Inner, from)?;
         for join in &item.joins {
@@ -145,7 +146,11 @@ impl Binder<'_> {
 
     pub(super) fn add(&mut self, factor: Factor, kind: JoinKind, from: &mut From) -> Result<()> {
         self.check_new_table(&factor.alias, from)?;
+        let levels = self.scopes.len();
         let scope = self.scope()?;
+        let needs_witness = (kind.keeps_left() || scope.has_later_outer_join)
+            && scope.row_references.contains(&factor.alias);
+        let (factor, witness) = factor.with_witness(needs_witness, levels);
         let offset = scope.width();
         let step = Step::new(factor.source, kind, offset, factor.columns.len());
         for (index, (_, data_type)) in factor.columns.iter().enumerate() {
@@ -166,6 +171,8 @@ impl Binder<'_> {
                 _ => None,
             },
             declarations: crate::plan::declarations_of(&step, &factor.columns),
+            may_be_missing: false,
+            witness,
             alias: factor.alias,
             columns: factor.columns,
             visible: factor.visible,
@@ -491,6 +498,8 @@ impl Binder<'_> {
                 .iter()
                 .map(crate::plan::Declaration::of)
                 .collect(),
+            may_be_missing: false,
+            witness: None,
             alias,
             columns: table
                 .columns

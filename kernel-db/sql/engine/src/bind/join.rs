@@ -17,7 +17,15 @@ impl Binder<'_> {
         let (kind, constraint) = kind_of(join)?;
         let scope = self.scope()?;
         let (right, references) = (scope.columns.len(), scope.references);
+        let earlier = scope.tables.len();
         self.relation(&join.relation, kind, from)?;
+        for (at, table) in self.scope()?.tables.iter_mut().enumerate() {
+            table.may_be_missing |= if at < earlier {
+                kind.keeps_right()
+            } else {
+                kind.keeps_left()
+            };
+        }
         if kind.keeps_right() && self.scope()?.references != references {
             let error = Error::new(
                 sqlstate::INVALID_COLUMN_REFERENCE,

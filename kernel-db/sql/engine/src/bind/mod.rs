@@ -37,6 +37,7 @@ mod named_windows;
 mod names;
 mod nested_join;
 mod notation;
+mod outer_rows;
 mod policies;
 mod position;
 mod printing;

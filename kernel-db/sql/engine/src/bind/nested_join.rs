@@ -28,7 +28,12 @@ impl Binder<'_> {
         kind: JoinKind,
         from: &mut From,
     ) -> Result<()> {
-        self.scopes.push(Scope::default());
+        let row_references = self.scope()?.row_references.clone();
+        self.scopes.push(Scope {
+            row_references,
+            has_later_outer_join: true,
+            ..Scope::default()
+        });
         let bound = self.nested(|binder| {
             let inner = binder.from(std::slice::from_ref(item))?;
             Ok((inner, binder.row_types()?))

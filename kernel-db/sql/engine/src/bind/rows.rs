@@ -287,13 +287,12 @@ pub(super) fn field_of(record: Expr, index: usize, data_type: DataType) -> Typed
     Typed::new(Expr::Function { function, args }, data_type)
 }
 
-/// Gives the fields of a record their names. If `may_be_missing`, an outer join can produce the
-/// record, and one whose fields are all NULL is taken for the missing row, which is NULL.
-pub(super) fn with_names(record: Expr, names: Record, may_be_missing: bool) -> Typed {
-    with_names_unless(record, names, Expr::Const(Value::Bool(may_be_missing)))
+/// Gives the fields of a record their names.
+pub(super) fn with_names(record: Expr, names: Record) -> Typed {
+    with_names_unless(record, names, Expr::Const(Value::Bool(false)))
 }
 
-/// As [`with_names`], with a condition that is known only at run time.
+/// As [`with_names`]. Where `may_be_missing` is true, a record whose fields are all NULL is NULL.
 pub(super) fn with_names_unless(record: Expr, names: Record, may_be_missing: Expr) -> Typed {
     let names = Expr::Const(Value::Record(names));
     let args = vec![record, names, may_be_missing];
@@ -321,7 +320,6 @@ pub(super) fn with_result_names(arg: Typed) -> Typed {
         Expr::Routine(call) if call.def.returns.data_type == DataType::Record => with_names(
             arg.expr.clone(),
             Record::describing(call.def.result_columns(), None),
-            false,
         ),
         _ => arg,
     }

@@ -124,6 +124,10 @@ pub struct Scope {
     pub row_names: Vec<(String, Vec<String>)>,
     /// The aliases of `JOIN ... USING (...) AS alias`, each with the merged columns.
     pub join_aliases: Vec<(String, Vec<ScopeColumn>)>,
+    /// If FROM has an outer join, the names that may stand for a whole row.
+    pub row_references: Vec<String>,
+    /// A join may put tables on its null side after they were added.
+    pub has_later_outer_join: bool,
     /// The places that the role may not read. No merged column is among them.
     pub closed: Closed,
 }
@@ -307,10 +311,6 @@ impl Binder<'_> {
     }
 
     pub(super) fn whole_row(&mut self, name: &str) -> Result<Option<Typed>> {
-        let is_joined = |scope: &Scope| {
-            scope.tables.len() > 1 && scope.tables.iter().any(|table| table.alias == name)
-        };
-        let is_joined = self.scopes.iter().any(is_joined);
         if let Some(merged) = self.merged_columns(name) {
             let fields = merged
                 .into_iter()
@@ -319,7 +319,6 @@ impl Binder<'_> {
             return Ok(Some(with_names(
                 Expr::Row(fields),
                 Record::describing(names, None),
-                false,
             )));
         }
         let found = self.readable_table(name)?;

@@ -4,6 +4,7 @@ use sqlparser::ast::{self, SelectItem};
 
 use super::named_windows::NamedWindows;
 use super::names::column_name;
+use super::outer_rows::may_have_outer_join;
 use super::record_fields::expanded_record;
 use super::scope::Scope;
 use super::select_plan::Bound;
@@ -69,6 +70,11 @@ impl Binder<'_> {
         limited: bool,
         types: &[Target],
     ) -> Result<Query> {
+        if may_have_outer_join(&select.from) {
+            let scope = self.scope()?;
+            scope.note_row_names(select);
+            order.iter().for_each(|key| scope.note_row_names(key));
+        }
         self.forbid(Some("FROM"));
         let mut from = self.from(&select.from)?;
         self.forbid(Some("WHERE"));

@@ -334,6 +334,9 @@ impl Binder<'_> {
             ) => list,
         };
         self.write_scope(|binder| {
+            if super::outer_rows::may_have_outer_join(others) {
+                binder.scope()?.note_row_names(update);
+            }
             let command = PolicyCommand::Update;
             let (mut steps, planned, reads) =
                 binder.targets((&table, command), alias, others, update.selection.as_ref())?;
@@ -381,6 +384,9 @@ impl Binder<'_> {
         let (table, alias) = self.written_table(&target.relation, TriggerEvent::Delete)?;
         let mut rules = self.rules(&table, Writes::Delete)?;
         self.write_scope(|binder| {
+            if delete.using.as_deref().is_some_and(super::outer_rows::may_have_outer_join) {
+                binder.scope()?.note_row_names(delete);
+            }
             let others = delete.using.as_deref().unwrap_or_default();
             let command = PolicyCommand::Delete;
             let (mut steps, planned, reads) =
