@@ -20,6 +20,8 @@ pub enum Format {
     SessionLocks,
     /// A `ctid` with 64 bits of checksum.
     LongChecksums,
+    /// `ColumnDef::has_c_collation`.
+    ColumnCollations,
     /// `Database::had_roles`.
     DroppedRoles,
     /// `Stage::amendments`: the rows that a rollback keeps.
@@ -44,6 +46,7 @@ impl Format {
         match self {
             Self::SessionLocks => 16,
             Self::LongChecksums => 16,
+            Self::ColumnCollations => 16,
             Self::DroppedRoles => 16,
             Self::RollbackAmendments => 16,
             Self::IrreversibleTables => 16,

@@ -12,7 +12,7 @@ pub const RESET: &str = "DROP SCHEMA public CASCADE; CREATE SCHEMA public";
 pub struct Postgres {
     runtime: Runtime,
     client: Client,
-    server: LocalPostgres,
+    _server: LocalPostgres,
 }
 
 impl Postgres {
@@ -27,18 +27,8 @@ impl Postgres {
         Self {
             runtime,
             client,
-            server,
+            _server: server,
         }
-    }
-
-    /// Continues in a new database whose locale knows the letters of Unicode.
-    pub fn use_unicode_database(&mut self) {
-        let sql = "CREATE DATABASE postgres_unicode TEMPLATE template0 LC_CTYPE 'C.UTF-8'";
-        self.runtime
-            .block_on(self.client.batch_execute(sql))
-            .expect("the locale C.UTF-8");
-        let url = format!("{}_unicode", self.server.url());
-        self.client = self.runtime.block_on(testkit::sql::connect(&url));
     }
 
     pub fn reset(&mut self) {

@@ -17,10 +17,8 @@ fn session_scripts_end_as_on_postgresql() {
 #[test]
 fn letters_follow_the_locale_of_their_database() {
     let mut both = Servers::start();
-    for (name, locale) in [("wide", "C.UTF-8"), ("narrow", "C")] {
-        both.results(&format!(
-            "CREATE DATABASE {name} TEMPLATE template0 ENCODING UTF8 LOCALE '{locale}'"
-        ));
+    for (name, options) in [("wide", ""), ("narrow", "TEMPLATE template0 LOCALE 'C'")] {
+        both.results(&format!("CREATE DATABASE {name} {options}"));
         both.reconnect(name);
         for statement in script::all("locale").iter().flat_map(|own| &own.statements) {
             both.results(&statement.sql);

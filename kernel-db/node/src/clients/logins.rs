@@ -18,7 +18,7 @@ use kernel_host::clock::wall_us;
 use kernel_host::resources::accounts::ConnectionPermit;
 use kernel_pg_server::{Admission, Login, Method};
 use kernel_sql::audit::{AuditEvent, AuditRecord};
-use kernel_sql::catalog::{Actor, Catalog, DEFAULT_DATABASE, Database};
+use kernel_sql::catalog::{Actor, Catalog, DEFAULT_CTYPE, DEFAULT_DATABASE, Database};
 use kernel_sql::settings::{IS_SUPERUSER, ROLE, SESSION_AUTHORIZATION, name_scope};
 
 const DEFAULT_NAME: &str = "dbos";
@@ -138,7 +138,8 @@ impl Logins {
             );
         }
         context.settings.extend(database.settings.clone());
-        context.put("lc_ctype", database.ctype.clone());
+        let ctype = database.ctype.as_deref().unwrap_or("C");
+        context.put("lc_ctype", (ctype != DEFAULT_CTYPE).then(|| ctype.to_string()));
         let own = catalog
             .role(&context.user)
             .map(|role| role.settings.clone());

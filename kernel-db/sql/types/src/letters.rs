@@ -68,6 +68,32 @@ pub fn lower_text(text: &str) -> String {
     }
 }
 
+pub fn upper_text(text: &str) -> String {
+    if text.is_ascii() {
+        text.to_ascii_uppercase()
+    } else {
+        text.chars().map(upper).collect()
+    }
+}
+
+/// The collation of an expression. Among the operands of a call, the greatest one decides.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Collation {
+    #[default]
+    Default,
+    /// That of a column, or of the type `name`.
+    ImplicitC,
+    ExplicitDefault,
+    ExplicitC,
+}
+
+impl Collation {
+    /// True if only ASCII letters have a case and a class.
+    pub fn is_c(self) -> bool {
+        matches!(self, Self::ImplicitC | Self::ExplicitC)
+    }
+}
+
 /// How an ILIKE pattern or a regular expression treats letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {

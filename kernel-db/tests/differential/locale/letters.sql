@@ -1,5 +1,5 @@
 -- Runs in a database with a UTF-8 locale, and in one without.
-SELECT datctype FROM pg_database WHERE datname = current_database();
+SELECT datctype, current_setting('lc_ctype') FROM pg_database WHERE datname = current_database();
 SELECT upper('straße ǆ ᾳ ı ÿ'), lower('ΟΔΟΣ İ ẞ Ⱥ'), initcap('élan éTÉ x²y ٣a o''ça'), upper(NULL), upper('é'::char(2));
 SELECT md5(upper(t)), md5(lower(t)) FROM (SELECT string_agg(chr(g), '' ORDER BY g) t FROM generate_series(1, 1400) g) s;
 SELECT upper('é' COLLATE "C"), upper('é') COLLATE "C", upper('é'::name), upper(('é' COLLATE "C") || 'é'), upper('é'), 'É' ILIKE 'é' COLLATE "C";

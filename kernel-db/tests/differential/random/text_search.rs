@@ -24,7 +24,6 @@ fn check(seeds: u64) {
     let grammar = Grammar::parse(&std::fs::read_to_string(path).unwrap());
     let seeds = std::env::var("SEARCH_SEEDS").map_or(seeds, |count| count.parse().unwrap());
     let mut pair = Pair::new(Kernel::new());
-    pair.postgres.use_unicode_database();
     pair.reset();
     pair.run("setup", "CREATE EXTENSION pg_trgm", None);
     for seed in 0..seeds {

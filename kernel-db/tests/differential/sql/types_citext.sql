@@ -51,5 +51,4 @@ UPDATE word SET w = 'C' WHERE w = 'c';
 DELETE FROM word WHERE w = 'Ab';
 DELETE FROM word WHERE w = 'ab';
 SELECT w, k FROM usage ORDER BY k;
--- differs: citext knows all letters, whatever the database's locale
 SELECT 'É'::citext = 'é';

@@ -364,7 +364,7 @@ fn initdb(bin: &Path, dir: &Path, owner: Option<Owner>, password: Option<&str>) 
     let mut initdb = command(&bin.join("initdb"), dir, owner);
     initdb.arg("-D").arg(dir.join("data"));
     initdb.args(["-U", "postgres", "-A", "trust", "-E", "UTF8"]);
-    initdb.args(["--no-locale", "--no-sync"]);
+    initdb.args(["--locale=C", "--lc-ctype=C.UTF-8", "--no-sync"]);
     if let Some(password) = password {
         let file = dir.join("password");
         fs::write(&file, password)

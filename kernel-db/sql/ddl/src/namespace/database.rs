@@ -8,7 +8,7 @@ use crate::Change;
 use crate::access::{has_attribute, known_role, require_member};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
-    Catalog, DEFAULT_DATABASE, Database, Meta, PUBLIC, Schema, denied,
+    Catalog, DEFAULT_CTYPE, DEFAULT_DATABASE, Database, Meta, PUBLIC, Schema, denied,
 };
 use kernel_sql_engine::cluster::{Signal, backends_in, send_signal};
 use kernel_sql_syntax::ddl::access::RoleSpec;
@@ -70,7 +70,8 @@ fn require_bytewise_order(options: &[(String, Option<String>)]) -> Result<()> {
 
 /// The locale that classifies characters, if it is a UTF-8 one.
 fn unicode_locale(options: &[(String, Option<String>)]) -> Option<String> {
-    let locale = given(options, "lc_ctype").or(given(options, "locale"))?;
+    let locale = given(options, "lc_ctype").or(given(options, "locale"));
+    let locale = locale.unwrap_or(DEFAULT_CTYPE);
     let spelling = locale.to_ascii_lowercase().replace('-', "");
     spelling.contains(".utf8").then(|| locale.into())
 }

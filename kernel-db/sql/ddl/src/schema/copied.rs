@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::rows::{OBJECT, split_key};
 use super::work::next_id_key;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Catalog, Object};
+use kernel_sql_engine::catalog::{Catalog, Object, upgrade};
 use kernel_sql_engine::transaction::meta_key;
 
 /// True for the keys that [`copied_catalog`] needs.
@@ -35,5 +35,6 @@ pub fn copied_catalog(rows: &BTreeMap<Vec<u8>, Vec<u8>>) -> Result<Catalog> {
             catalog.install(Object::from_bytes(value)?);
         }
     }
+    upgrade::keep_released_locale(&mut catalog);
     Ok(catalog)
 }

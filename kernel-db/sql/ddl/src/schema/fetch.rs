@@ -11,7 +11,7 @@ use super::work::{rows_between, stored_version};
 use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::FIRST_VERSION;
 use kernel_base::transaction::Store;
-use kernel_sql_engine::catalog::{Catalog, Object};
+use kernel_sql_engine::catalog::{Catalog, Object, upgrade};
 
 /// A removal is remembered for this many versions. A node that is further behind starts over.
 pub(super) const REMOVALS_KEPT: u64 = 1024;
@@ -133,6 +133,7 @@ impl Refresh {
         }
         let mut catalog = std::mem::take(&mut self.catalog);
         catalog.version = catalog.version.max(version);
+        upgrade::keep_released_locale(&mut catalog);
         Ok(Some(catalog))
     }
 }

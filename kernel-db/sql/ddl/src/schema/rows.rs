@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use super::rollback::is_lasting;
 use kernel_base::error::Result;
-use kernel_base::schema_version::{next_row, version_of};
+use kernel_base::schema_version::{FIRST_VERSION, next_row, version_of};
 use kernel_sql_engine::catalog::{
-    CLOCKS_APART_US, Catalog, Emptied, FIRST_TABLE_ID, Key, Object, Table,
+    CLOCKS_APART_US, Catalog, DEFAULT_DATABASE, Emptied, FIRST_TABLE_ID, Key, Object, Table,
 };
 use kernel_sql_engine::schema::{PENDING, Uncommitted};
 use kernel_sql_engine::transaction::meta_key;
@@ -152,6 +152,14 @@ pub fn commit_rows(
             };
             writes.push((row_key(kind, version, oid), Some(Bytes::new())));
         }
+    }
+    // The row fixes the default database's locale, which no node may assume afterwards.
+    if version == FIRST_VERSION + 1
+        && !change.changed.contains(&DEFAULT_DATABASE)
+        && let Some(database) = committed.object(DEFAULT_DATABASE)
+    {
+        let stored = stamped(database.clone(), version, &mut garbage).to_bytes()?;
+        writes.push((row_key(OBJECT, version, DEFAULT_DATABASE), Some(stored.into())));
     }
     if due_us > 0 {
         postpone(change, &mut garbage, committed, due_us);

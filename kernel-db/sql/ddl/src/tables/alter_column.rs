@@ -103,7 +103,7 @@ pub(super) fn alter_column(
             })?;
             return drop_sequence(change, &sequence, false);
         }
-        ColumnAction::SetType(..) | ColumnAction::Nothing => return Ok(()),
+        ColumnAction::SetType { .. } | ColumnAction::Nothing => return Ok(()),
     }
     let must_validate = column.not_null && !table.columns[position].not_null;
     change.revise(target.oid, |table| table.columns[position] = column)?;

@@ -9,12 +9,13 @@ use super::texts::{immutable, stored_default};
 use crate::Change;
 use crate::constants::fixed;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::catalog::{ColumnDef, Table};
 use kernel_sql_engine::{bind, exec};
 use kernel_sql_syntax::ddl::tables::{ColumnSpec, SequenceOptions, ValueSource};
 use kernel_sql_types::errors::repeated_column;
-use kernel_sql_types::{DataType, codec};
+use kernel_sql_types::{Category, DataType, codec};
 
 /// Columns of one table, including the dropped ones.
 pub(crate) const COLUMNS_MAX: usize = 1_600;
@@ -98,6 +99,19 @@ pub(super) fn add_row_id(table: &mut Table) {
     });
 }
 
+/// Whether the column is stored with the collation `C`, if `is_c` asks for that.
+pub(super) fn recorded_collation(change: &Change<'_>, column: &ColumnDef, is_c: bool) -> Result<bool> {
+    let is_c = is_c && column.data_type.scalar().category() == Category::String;
+    if !is_c || change.may_write(Format::ColumnCollations) {
+        return Ok(is_c);
+    }
+    if change.catalog.knows_unicode() {
+        return Err(Error::unsupported("a column with COLLATE \"C\" during an upgrade")
+            .hint("finish the upgrade first"));
+    }
+    Ok(false)
+}
+
 /// A column without its sequence and its constraints other than NOT NULL.
 pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<ColumnDef> {
     let name = &spec.name;
@@ -115,6 +129,7 @@ pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<Colum
         return conflict("conflicting NULL/NOT NULL declarations");
     }
     let mut column = ColumnDef {
+        has_c_collation: recorded_collation(change, &typed, spec.has_c_collation)?,
         not_null: is_counted || spec.not_null == Some(true),
         ..typed
     };

@@ -37,6 +37,8 @@ pub(super) fn create_from_query(
             );
         }
         check_column_type(&def)?;
+        let is_c = query.has_c_collation(i) && column.data_type != DataType::Name;
+        def.has_c_collation = super::columns::recorded_collation(change, &def, is_c)?;
         def.max_len = match origin {
             Some(origin) => column.data_type.modifier_of(origin.type_modifier),
             None => cast_modifier(query, i),

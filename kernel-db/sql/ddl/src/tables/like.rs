@@ -20,6 +20,7 @@ pub(super) fn copy_columns(model: &Table, including: Including, table: &mut Tabl
         let copy = ColumnDef {
             max_len: column.max_len,
             domain: column.domain,
+            has_c_collation: column.has_c_collation,
             not_null: column.not_null,
             default: column.default.clone().filter(|_| keeps_default),
             generated: column.generated.clone().filter(|_| including.generated),

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast;
 
-use super::columns::{check_column_type, check_values};
+use super::columns::{check_column_type, check_values, recorded_collation};
 use super::foreign_keys::{checked_link, keys_referring_to, validate_foreign_key};
 use super::index::{check_key, check_ordered};
 use super::sequence::{self, identity_sequence, identity_type};
@@ -75,7 +75,7 @@ pub(super) fn is_conversion_input(column: &str, actions: &[Action]) -> bool {
     };
     actions.iter().any(|action| match action {
         Action::AlterColumn(name, action) if name != column => match &**action {
-            ColumnAction::SetType(_, Some(using)) => {
+            ColumnAction::SetType { using: Some(using), .. } => {
                 kernel_sql_syntax::walk::expressions(using, find).is_break()
             }
             _ => false,
@@ -105,7 +105,7 @@ pub(super) fn retype_columns(
         let Action::AlterColumn(name, action) = action else {
             continue;
         };
-        let ColumnAction::SetType(sql, using) = &**action else {
+        let ColumnAction::SetType { data_type: sql, has_c_collation, using } = &**action else {
             continue;
         };
         let position = column_of(&old, name)?;
@@ -122,6 +122,10 @@ pub(super) fn retype_columns(
         (column.data_type, column.max_len, column.domain) =
             (typed.data_type, typed.max_len, typed.domain);
         check_column_type(column)?;
+        let is_c = recorded_collation(change, column, *has_c_collation)?;
+        // Indexes and checks may have other results under the other collation.
+        must_rewrite |= is_c != column.has_c_collation && change.catalog.knows_unicode();
+        column.has_c_collation = is_c;
         values[position] = conversion(change, &old, column, using.as_ref())?;
         must_rewrite |= !keeps_value(&values[position], &old, position);
         check_retypable(change, &old, position)?;

@@ -33,6 +33,7 @@ impl DdlStatement for Statement {
                 ("ALTER TYPE", composite::alter(change, target, actions))
             }
             Self::CreateDomain(name, base, actions) => {
+                let base = uncollated(change, base)?;
                 ("CREATE DOMAIN", domain::create(change, name, base, actions))
             }
             Self::AlterDomain(target, action) => {
@@ -162,4 +163,16 @@ pub(crate) fn put_type(change: &mut Change<'_>, mut object: Object) {
     depends.remove(&object.oid());
     object.meta_mut().depends = depends.into_iter().collect();
     change.catalog.put(object);
+}
+
+/// A type records no collation, so it may name one only where that changes nothing.
+fn uncollated<'d>(
+    change: &Change<'_>,
+    declared: &'d kernel_sql_syntax::ddl::types::Declared,
+) -> Result<&'d sqlparser::ast::DataType> {
+    if declared.is_collated && change.catalog.knows_unicode() {
+        let error = kernel_base::error::Error::unsupported("COLLATE in a domain or a composite type");
+        return Err(error.hint("give the collation to the table's column, or to the expression"));
+    }
+    Ok(&declared.data_type)
 }

@@ -13,7 +13,7 @@ use crate::plan::{CompareOp, Expr};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::errors::no_parameter;
-use kernel_sql_types::letters::Mode;
+use kernel_sql_types::letters::{Collation, Mode};
 
 impl Binder<'_> {
     pub(super) fn expr(&mut self, e: &ast::Expr) -> Result<Typed> {
@@ -26,9 +26,8 @@ impl Binder<'_> {
     fn collate(&mut self, expr: &ast::Expr, collation: &ast::ObjectName) -> Result<Typed> {
         let name = collation.to_string().to_lowercase();
         match name.trim_start_matches("pg_catalog.").trim_matches('"') {
-            known @ ("c" | "posix" | "default") => self
-                .expr(expr)
-                .inspect(|_| self.has_c_collation = known != "default"),
+            "c" | "posix" => self.expr(expr).inspect(|_| self.collation = Collation::ExplicitC),
+            "default" => self.expr(expr).inspect(|_| self.collation = Collation::ExplicitDefault),
             _ => Err(Error::unsupported(format!("collation {collation}"))
                 .hint("text sorts as COLLATE \"C\"")),
         }
@@ -448,11 +447,11 @@ impl Binder<'_> {
     ) -> Result<Typed> {
         let mut whens = Vec::with_capacity(conditions.len());
         let mut results = Vec::with_capacity(conditions.len() + 1);
-        let mut operand = operand.map(|e| self.expr(e)).transpose()?;
+        let mut operand = operand.map(|e| self.apart(|b| b.expr(e)).0).transpose()?;
         let once = operand.as_mut().filter(|o| !is_plain(&o.expr));
         let once = once.map(|o| std::mem::replace(&mut o.expr, Expr::Operand));
         for when in conditions {
-            let condition = self.expr(&when.condition)?;
+            let condition = self.apart(|b| b.expr(&when.condition)).0?;
             whens.push(match &operand {
                 None => self.condition(condition, "CASE/WHEN")?,
                 Some(operand) => self.compare(CompareOp::Eq, operand.clone(), condition)?,

@@ -37,6 +37,8 @@ pub(super) struct Factor {
     pub(super) is_scalar: bool,
     /// The field names of its whole row, if column aliases hide them.
     row_names: Option<Vec<String>>,
+    /// A function whose arguments give its columns the collation `C`.
+    has_c_arguments: bool,
     /// By their positions, the columns that the role may not read.
     pub(super) closed: Closed,
 }
@@ -57,6 +59,7 @@ impl Factor {
             columns,
             is_scalar: false,
             row_names: None,
+            has_c_arguments: false,
             closed: Closed::default(),
         }
     }
@@ -130,7 +133,9 @@ impl Binder<'_> {
                 _ => self.nested_join(table_with_joins, alias.as_ref(), kind, from),
             };
         }
-        let mut factor = self.factor(relation)?;
+        let (factor, collation) = self.apart(|binder| binder.factor(relation));
+        let mut factor = factor?;
+        factor.has_c_arguments = collation.is_c() && matches!(factor.source, Source::Functions { .. });
         if !self.names_with_query(relation) {
             factor.make_lockable();
         }
@@ -171,6 +176,9 @@ impl Binder<'_> {
                 _ => None,
             },
             declarations: crate::plan::declarations_of(&step, &factor.columns),
+            c_columns: (0..factor.columns.len())
+                .filter(|at| factor.has_c_arguments || step.source.has_c_collation(*at))
+                .collect(),
             may_be_missing: false,
             witness,
             alias: factor.alias,
@@ -497,6 +505,9 @@ impl Binder<'_> {
                 .columns
                 .iter()
                 .map(crate::plan::Declaration::of)
+                .collect(),
+            c_columns: (0..table.columns.len())
+                .filter(|at| table.columns[*at].has_c_collation)
                 .collect(),
             may_be_missing: false,
             witness: None,

@@ -92,6 +92,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::is_do;
 use kernel_sql_syntax::long_lists::{Condensed, condense};
 use kernel_sql_syntax::{ident, parser, walk};
+use kernel_sql_types::letters::Collation;
 use named_windows::NamedWindows;
 pub use names::column_name;
 pub use policies::policy_condition;
@@ -190,8 +191,8 @@ pub(super) struct Binder<'a> {
     inlined_call: Option<u32>,
     /// Set in a CALL statement.
     procedure: Option<procedure_call::Called>,
-    /// An operand of the node being bound has the collation `C`.
-    has_c_collation: bool,
+    /// That of the operands of the node being bound.
+    collation: Collation,
     /// Of the columns that the next SELECT's rows go into.
     target_types: Vec<select::Target>,
     /// While a view is being defined.
@@ -390,7 +391,7 @@ impl<'a> Binder<'a> {
             literals: None,
             inlined_call: None,
             procedure: None,
-            has_c_collation: false,
+            collation: Collation::Default,
             target_types: Vec::new(),
             resolved: None,
             in_view: false,

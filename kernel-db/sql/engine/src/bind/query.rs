@@ -11,6 +11,7 @@ use crate::plan::{Expr, JoinKind, Query, QueryBody, SetKind, Source, Step};
 use crate::prepare::Column;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::letters::Collation;
 use kernel_sql_syntax::ident;
 use kernel_sql_types::errors::no_column;
 
@@ -21,8 +22,12 @@ impl Binder<'_> {
             return Err(self.at(error, ast::Spanned::span(statement)));
         }
         let ctes = self.ctes.len();
-        let bound = self.nested(|b| b.with(query).and_then(|()| b.query_body(query)));
+        let bind = |b: &mut Self| b.with(query).and_then(|()| b.query_body(query));
+        let (bound, _) = self.apart(|b| b.nested(bind));
         self.ctes.truncate(ctes);
+        if bound.as_ref().is_ok_and(|query| query.has_c_collation(0)) {
+            self.collation = self.collation.max(Collation::ImplicitC);
+        }
         bound
     }
 
@@ -153,13 +158,18 @@ impl Binder<'_> {
         let width = first.map_or(0, |row| row.len());
         let mut by_column: Vec<Vec<Typed>> = vec![Vec::new(); width];
         let mut out: Vec<Vec<Expr>> = Vec::with_capacity(rows.len());
+        let mut c_columns = Vec::new();
         super::lists::each_row(self, rows, |binder, row| {
             let row = binder.spread_all(row)?;
             if row.len() != width {
                 return Err(uneven_values());
             }
-            for (column, e) in by_column.iter_mut().zip(row.iter()) {
-                column.push(binder.expr(e)?);
+            for (at, e) in row.iter().enumerate() {
+                let (value, collation) = binder.apart(|b| b.expr(e));
+                by_column[at].push(value?);
+                if collation.is_c() && !c_columns.contains(&at) {
+                    c_columns.push(at);
+                }
             }
             out.push(Vec::with_capacity(width));
             Ok(())
@@ -175,7 +185,9 @@ impl Binder<'_> {
                 data_type,
             });
         }
-        Ok(Query::new(QueryBody::Values(out), columns))
+        let mut query = Query::new(QueryBody::Values(out), columns);
+        query.c_columns = Some(c_columns);
+        Ok(query)
     }
 
     fn set_operation(

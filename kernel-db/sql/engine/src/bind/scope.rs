@@ -124,6 +124,8 @@ pub struct Scope {
     pub row_names: Vec<(String, Vec<String>)>,
     /// The aliases of `JOIN ... USING (...) AS alias`, each with the merged columns.
     pub join_aliases: Vec<(String, Vec<ScopeColumn>)>,
+    /// The entries of the select list with the collation `C`.
+    pub c_results: Vec<usize>,
     /// If FROM has an outer join, the names that may stand for a whole row.
     pub row_references: Vec<String>,
     /// A join may put tables on its null side after they were added.

@@ -15,6 +15,7 @@ use crate::plan::{Expr, Query, SortKey};
 use crate::prepare::Column;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::{ident, object_name};
+use kernel_sql_types::letters::Collation;
 
 /// Columns of one result.
 pub const COLUMNS_MAX: usize = 1_664;
@@ -52,9 +53,9 @@ impl Binder<'_> {
             ..Aggregates::default()
         });
         let bound = self.select_in_scope(select, order, limited, &types);
-        self.scopes.pop();
+        let c_columns = self.scopes.pop().map(|scope| scope.c_results);
         self.aggregates.pop();
-        bound
+        bound.map(|query| Query { c_columns, ..query })
     }
 
     /// With the name of a place where no aggregates are allowed, or none; gives the one before.
@@ -144,6 +145,7 @@ impl Binder<'_> {
         };
         for item in items {
             self.note_star(item);
+            self.collation = Collation::Default;
             match item {
                 SelectItem::Wildcard(_) => {
                     if self.scope()?.tables.is_empty() {
@@ -151,7 +153,8 @@ impl Binder<'_> {
                             "SELECT * with no tables specified is not valid",
                         ));
                     }
-                    selected.append(self.wildcard(None)?);
+                    let columns = self.wildcard(None)?;
+                    self.add_columns(&mut selected, columns)?;
                 }
                 SelectItem::QualifiedWildcard(
                     ast::SelectItemQualifiedWildcardKind::ObjectName(name),
@@ -166,9 +169,8 @@ impl Binder<'_> {
                     }
                     let (_, table) = object_name(name)?;
                     let columns = self.wildcard(Some(&table));
-                    selected.append(
-                        columns.map_err(|e| self.at(e, kernel_sql_syntax::name_span(name)))?,
-                    );
+                    let columns = columns.map_err(|e| self.at(e, kernel_sql_syntax::name_span(name)))?;
+                    self.add_columns(&mut selected, columns)?;
                 }
                 SelectItem::UnnamedExpr(e) => {
                     if !self.authority.is_stored {
@@ -199,6 +201,17 @@ impl Binder<'_> {
         Ok(selected)
     }
 
+    /// Adds the columns of a `*`.
+    fn add_columns(&mut self, selected: &mut Selected, columns: Selected) -> Result<()> {
+        for (expr, at) in columns.project.iter().zip(selected.columns.len()..) {
+            if self.is_c_column(expr) {
+                self.scope()?.c_results.push(at);
+            }
+        }
+        selected.append(columns);
+        Ok(())
+    }
+
     fn add_column(
         &mut self,
         selected: &mut Selected,
@@ -214,6 +227,9 @@ impl Binder<'_> {
             }
             _ => self.settle(bound)?,
         };
+        if std::mem::take(&mut self.collation).is_c() {
+            self.scope()?.c_results.push(selected.columns.len());
+        }
         selected.project.push(bound.expr);
         selected.columns.push(Column {
             name,

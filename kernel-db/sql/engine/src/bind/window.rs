@@ -115,7 +115,7 @@ impl Binder<'_> {
     }
 
     fn window_call(&mut self, call: &Call<'_>, spec: &ast::WindowSpec) -> Result<WindowCall> {
-        let ((partition, order), frame) = self.window_parts(spec)?;
+        let ((partition, order), frame) = self.apart(|b| b.window_parts(spec)).0?;
         let (function, args, filter, data_type) = match own_function(&call.name) {
             Some(function) => {
                 if call.filter.is_some() {

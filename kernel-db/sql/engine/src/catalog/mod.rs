@@ -91,6 +91,9 @@ pub const META_TABLE_ID: u32 = 0;
 pub const COUNTER_TABLE_ID: u32 = 1;
 // 2 is the table of unfinished transactions (`partition::records`).
 
+/// The locale that classifies the characters of a new database.
+pub const DEFAULT_CTYPE: &str = "C.UTF-8";
+
 /// The oid of the schema `public` that the database `dbos` starts with.
 pub const PUBLIC_SCHEMA: u32 = 91;
 
@@ -129,6 +132,7 @@ pub struct Catalog {
 
 impl Catalog {
     /// The catalogue of a new cluster: version 1, with the database `dbos` and its schema `public`.
+    /// The first schema change stores the database, and so its locale.
     pub fn new() -> Self {
         let mut catalog = Self {
             version: 1,
@@ -138,6 +142,7 @@ impl Catalog {
         catalog.install(Object::from(Database {
             meta: Meta::new(DEFAULT_DATABASE, 0),
             name: "dbos".to_string(),
+            ctype: Some(DEFAULT_CTYPE.to_string()),
             ..Database::default()
         }));
         catalog.install(Object::from(Schema {

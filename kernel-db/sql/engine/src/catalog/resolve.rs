@@ -12,6 +12,7 @@ use super::{
     Sequence, Table, View, system,
 };
 use kernel_base::error::{Error, Result};
+use kernel_base::schema_version::FIRST_VERSION;
 
 pub const PG_CATALOG: &str = "pg_catalog";
 /// The alias of the connection's temporary schema.
@@ -99,14 +100,21 @@ impl Catalog {
         found.filter(|found| !found.dropped)
     }
 
-    /// Whether letters beyond ASCII have a case and a class. It never changes, so plans do not
-    /// depend on the database's row.
+    /// Whether letters beyond ASCII have a case and a class. Plans depend on the database's row
+    /// only while that may change: before a node has loaded the catalogue, and during a restore.
     pub fn knows_unicode(&self) -> bool {
         let database = self
             .objects
             .get(&self.scope.database)
             .and_then(Object::as_database);
-        database.is_some_and(|own| own.ctype.is_some())
+        let Some(database) = database else {
+            return false;
+        };
+        let is_restoring = database.restore.as_ref().is_some_and(|restore| !restore.finished);
+        if self.version == FIRST_VERSION || is_restoring {
+            super::dependencies::note(|| super::Key::object(database.meta.oid));
+        }
+        database.ctype.is_some()
     }
 
     /// 0A000 unless `name`, the first part of `database.schema.object`, reaches this database.

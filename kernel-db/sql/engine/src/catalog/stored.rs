@@ -39,6 +39,7 @@ impl Catalog {
             upgrade::convert_maps(maps, stored.version)
         };
         catalog.version = stored.version;
+        upgrade::keep_released_locale(&mut catalog);
         catalog.next_id = stored.next_id;
         catalog.dropped = stored.dropped;
         for object in stored.objects.into_iter().flatten() {

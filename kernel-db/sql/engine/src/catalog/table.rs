@@ -44,6 +44,9 @@ pub struct ColumnDef {
     /// The declared type, if that is a domain or an array of one. `data_type` is then its base type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<DataType>,
+    /// It was declared with `COLLATE "C"`, so only ASCII letters have a case.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_c_collation: bool,
     pub not_null: bool,
     /// The default of an identity column calls `nextval`; see [`ColumnDef::declared_default`].
     pub default: Option<String>,
@@ -67,6 +70,7 @@ impl ColumnDef {
             data_type,
             max_len: None,
             domain: None,
+            has_c_collation: false,
             not_null: false,
             default: None,
             identity: None,

@@ -6,6 +6,7 @@
 mod access;
 mod candidates;
 pub mod choose;
+mod collation;
 mod computed;
 mod domain;
 mod equality;

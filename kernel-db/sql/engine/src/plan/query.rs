@@ -51,6 +51,8 @@ pub struct Query {
     pub view: Option<(u32, u32)>,
     /// Of a query that stands for a table: the positions of that table's primary key, if it has one.
     pub table_key: Option<Vec<usize>>,
+    /// The columns with the collation `C`. None if they follow from the sources.
+    pub c_columns: Option<Vec<usize>>,
 }
 
 /// A table of FROM whose rows are locked before they are shown.
@@ -177,6 +179,7 @@ impl Query {
             matches: None,
             view: None,
             table_key: None,
+            c_columns: None,
             locked_as: None,
             unplanned: None,
             as_written: None,

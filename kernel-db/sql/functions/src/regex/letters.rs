@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Citext, Int4, Text};
-use kernel_sql_types::letters::{lower, lower_text, upper};
+use kernel_sql_types::letters::{lower, lower_text, upper, upper_text};
 use kernel_sql_types::{Value, size::check_size};
 
 use crate::overload::{Overload, f};
@@ -16,7 +16,7 @@ use crate::{Args, FnCtx, Function, mismatch, resolve_function};
 #[rustfmt::skip]
 pub(crate) static FUNCTIONS: &[Overload] = &[
     f("unicode lower", &[Text], Text, |args, _| Ok(lower_text(args.text(0)?).into())),
-    f("unicode upper", &[Text], Text, |args, _| Ok(String::from_iter(args.text(0)?.chars().map(upper)).into())),
+    f("unicode upper", &[Text], Text, |args, _| Ok(upper_text(args.text(0)?).into())),
     f("unicode initcap", &[Text], Text, initcap),
     f("strpos", &[Citext, Citext], Int4, strpos),
     f("replace", &[Citext, Citext, Citext], Text, replace),

@@ -16,7 +16,7 @@ use sqlparser::dialect::{Dialect, Precedence};
 pub enum Statement {
     CreateComposite(ObjectName, Vec<FieldAction>),
     AlterComposite(Target, Vec<FieldAction>),
-    CreateDomain(ObjectName, DataType, Vec<DomainAction>),
+    CreateDomain(ObjectName, Declared, Vec<DomainAction>),
     AlterDomain(Target, DomainAction),
     CreateAggregate(Aggregate),
     Drop {
@@ -27,11 +27,19 @@ pub enum Statement {
     },
 }
 
+/// The type of a field, or the base of a domain.
+#[derive(Debug)]
+pub struct Declared {
+    pub data_type: DataType,
+    /// It names another collation than the default.
+    pub is_collated: bool,
+}
+
 #[derive(Debug)]
 pub enum FieldAction {
-    Add(String, DataType),
+    Add(String, Declared),
     Drop { name: String, if_exists: bool },
-    Retype(String, DataType),
+    Retype(String, Declared),
     Rename(String, String),
 }
 
@@ -107,13 +115,10 @@ fn cascade(p: &mut Parser<'_>) -> bool {
     !eat(p, "restrict") && eat(p, "cascade")
 }
 
-/// As for a table's column, a collation is not recorded.
-fn data_type(p: &mut Parser<'_>) -> Parsed<DataType> {
+fn data_type(p: &mut Parser<'_>) -> Parsed<Declared> {
     let data_type = p.parse_data_type()?;
-    if eat(p, "collate") {
-        dotted_name(p)?;
-    }
-    Ok(data_type)
+    let is_collated = eat(p, "collate") && dotted_name(p)?.last().is_some_and(|name| name != "default");
+    Ok(Declared { data_type, is_collated })
 }
 
 fn new_field(p: &mut Parser<'_>) -> Parsed<FieldAction> {

@@ -91,7 +91,7 @@ const FUNCTIONS: [&str; 12] = [
 #[test]
 fn functions_agree_with_the_kernel_in_both_locales_or_fail() {
     let fixture = Fixture::start();
-    fixture.kernel("CREATE DATABASE unicode TEMPLATE template0 LOCALE 'C.UTF-8'");
+    fixture.kernel("CREATE DATABASE narrow TEMPLATE template0 LOCALE 'C'");
     let table = "CREATE TABLE t (i int PRIMARY KEY, r float4, s text, at timestamptz, v interval);
         INSERT INTO t VALUES (-7, 0.1, 'äBc dÉß', '2026-02-01 14:05:06.789+00', '1 year 5 mons 27:04:05.5')";
     let queries = FUNCTIONS.map(|list| match list.contains("FROM t") {
@@ -99,7 +99,7 @@ fn functions_agree_with_the_kernel_in_both_locales_or_fail() {
         false => format!("SELECT {list} FROM t"),
     });
     let script = queries.join(";");
-    for database in ["dbos", "unicode"] {
+    for database in ["dbos", "narrow"] {
         let url = format!(
             "postgres://dbos@127.0.0.1:{}/{database}",
             fixture.home.port()

@@ -303,6 +303,7 @@ fn returned(old: &Object, current: Option<&Object>) -> Object {
             let mut database = Database::clone(old);
             database.layout = current.layout;
             database.had_roles = current.had_roles;
+            database.ctype.clone_from(&current.ctype);
             // A release of a restored cluster's work is final.
             if !current.settings.contains_key(HELD_BEFORE) {
                 database.settings.remove(HELD_BEFORE);

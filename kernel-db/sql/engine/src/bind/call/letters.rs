@@ -5,29 +5,51 @@ use crate::functions::regex::letters::{folds_citext, takes_regex};
 use crate::functions::resolve_function;
 use crate::plan::Expr;
 use crate::{Category, DataType, Value};
-use kernel_base::error::Result;
-use kernel_sql_types::letters::Mode;
+use kernel_base::error::{Error, Result};
+use kernel_sql_types::letters::{Collation, Mode};
 
 impl Binder<'_> {
-    /// Binds one node. Its operands' collation `C` passes on to it, if it is a string.
+    /// Binds one node. Its operands' collation passes on to it, if it holds strings.
     pub(in crate::bind) fn with_collation(
         &mut self,
         bind: impl FnOnce(&mut Self) -> Result<Typed>,
     ) -> Result<Typed> {
-        let of_siblings = std::mem::take(&mut self.has_c_collation);
+        let (bound, mut collation) = self.apart(bind);
+        let bound = bound?;
+        let category = bound.data_type.scalar().category();
+        if !matches!(category, Category::String | Category::Unknown) {
+            return Ok(bound);
+        }
+        if bound.data_type == DataType::Name || self.is_c_column(&bound.expr) {
+            collation = collation.max(Collation::ImplicitC);
+        }
+        self.collation = self.collation.max(collation);
+        Ok(bound)
+    }
+
+    /// Binds what does not pass its collation on, and returns that too.
+    pub(in crate::bind) fn apart<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> (T, Collation) {
+        let of_siblings = std::mem::take(&mut self.collation);
         let bound = bind(self);
-        let of = bound.as_ref().map_or(DataType::Void, |own| own.data_type);
-        let is_string = matches!(of.category(), Category::String | Category::Unknown);
-        self.has_c_collation =
-            of_siblings || of == DataType::Name || self.has_c_collation && is_string;
-        bound
+        (bound, std::mem::replace(&mut self.collation, of_siblings))
+    }
+
+    /// True if `expr` is a column with the collation `C`.
+    pub(in crate::bind) fn is_c_column(&self, expr: &Expr) -> bool {
+        expr.is_column_where(&mut |depth, place| {
+            let scope = self.scopes.iter().rev().nth(depth);
+            let mut tables = scope.into_iter().flat_map(|scope| &scope.tables);
+            tables.any(|table| table.c_columns.iter().any(|at| table.offset + at == place))
+        })
     }
 
     /// The mode for the node being bound, whose first operand has this type.
     pub(in crate::bind) fn letter_mode(&self, of: DataType) -> Mode {
-        if of == DataType::Citext {
+        if self.collation.is_c() {
+            Mode::Ascii
+        } else if of == DataType::Citext {
             Mode::Citext
-        } else if !self.has_c_collation && self.catalog.knows_unicode() {
+        } else if self.catalog.knows_unicode() {
             Mode::Unicode
         } else {
             Mode::Ascii
@@ -62,7 +84,14 @@ impl Binder<'_> {
             } else {
                 text.data_type
             };
-            let mode = self.letter_mode(if folds { of } else { DataType::Text });
+            let mut mode = self.letter_mode(if folds { of } else { DataType::Text });
+            if folds && of == DataType::Citext && mode != Mode::Citext {
+                if !self.authority.is_stored {
+                    return Err(Error::unsupported("a regular expression on citext with collation C")
+                        .hint("cast it to text, and use ~* or the flag i"));
+                }
+                mode = Mode::Citext;
+            }
             *pattern = Typed::new(self.marked(pattern.clone(), mode)?, DataType::Text);
         }
         Ok(args)

@@ -28,6 +28,7 @@ pub use release_46ffae7::Stripes;
 pub(super) use release_46ffae7::convert_maps;
 pub(crate) use release_e5c75c87::is_added_by_upgrade;
 pub(super) use release_e5c75c87::is_irreversible;
+pub use release_e5c75c87::keep_released_locale;
 pub(crate) use release_ee1f47e2::unnamed_output;
 pub(super) use release_ee1f47e2::{is_cluster_local, is_cluster_local_schema, opt_outs};
 

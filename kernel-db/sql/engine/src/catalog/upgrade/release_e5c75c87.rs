@@ -1,6 +1,7 @@
 //! The catalogue of release e5c75c87, which the bases of its branches also have.
 
-use crate::catalog::{Table, Trigger};
+use crate::catalog::{Catalog, DEFAULT_DATABASE, Database, Object, Table, Trigger};
+use kernel_base::schema_version::FIRST_VERSION;
 
 /// That release had no option `dbos.irreversible`. The name of its table of erasures implies it.
 pub(in crate::catalog) fn is_irreversible(table: &Table) -> bool {
@@ -13,4 +14,21 @@ pub(crate) fn is_added_by_upgrade(table: &Table, trigger: &Trigger) -> bool {
     table.schema == "public"
         && table.name == "directory"
         && (trigger.name == "note_mode" || trigger.name == "note_move")
+}
+
+/// Completes a catalogue that was loaded over [`Catalog::new`]. That release did not store the default
+/// database with the first schema change, and gave it the locale C.
+pub fn keep_released_locale(catalog: &mut Catalog) {
+    let found = catalog.objects.get(&DEFAULT_DATABASE);
+    if let Some(database) = found.and_then(Object::as_database)
+        && catalog.version > FIRST_VERSION
+        && database.meta.version <= FIRST_VERSION
+        && database.ctype.is_some()
+    {
+        let released = Database {
+            ctype: None,
+            ..Database::clone(database)
+        };
+        catalog.install(released.into());
+    }
 }

@@ -146,9 +146,9 @@ impl Reader<'_, '_> {
         self.refuse("ALTER COLUMN", &["set compression", "reset", "options"])?;
         Ok(if self.take("type") || self.take("set data type") {
             let data_type = self.parser.parse_data_type()?;
-            self.collation()?;
+            let has_c_collation = self.collation()? == Some(true);
             let using = self.take("using").then(|| self.expr()).transpose()?;
-            ColumnAction::SetType(data_type, using)
+            ColumnAction::SetType { data_type, has_c_collation, using }
         } else if self.take("set default") {
             ColumnAction::SetDefault(self.expr()?)
         } else if self.take("drop default") {

@@ -16,6 +16,7 @@ impl Reader<'_, '_> {
         let mut column = ColumnSpec {
             name: self.identifier()?,
             data_type: self.parser.parse_data_type()?,
+            has_c_collation: false,
             not_null: None,
             value: None,
             constraints: Vec::new(),
@@ -35,7 +36,9 @@ impl Reader<'_, '_> {
                 column.constraints.push(self.attributes(name, kind, false)?);
             } else if name.is_some() {
                 return self.unexpected("a constraint");
-            } else if !self.collation()? {
+            } else if let Some(is_c) = self.collation()? {
+                column.has_c_collation = is_c;
+            } else {
                 return Ok(column);
             }
         }

@@ -296,13 +296,14 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// `COLLATE name`, if it comes next. Text always compares by its bytes.
-    fn collation(&mut self) -> Read<bool> {
+    /// `COLLATE name`, if it comes next. True for `C` and its other names.
+    fn collation(&mut self) -> Read<Option<bool>> {
         if !self.take("collate") {
-            return Ok(false);
+            return Ok(None);
         }
         match self.name()?.name.as_str() {
-            "default" | "C" | "POSIX" | "ucs_basic" => Ok(true),
+            "default" => Ok(Some(false)),
+            "C" | "POSIX" | "ucs_basic" => Ok(Some(true)),
             other => unsupported(format!("collation \"{other}\"")),
         }
     }

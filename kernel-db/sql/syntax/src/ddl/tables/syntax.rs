@@ -114,6 +114,7 @@ pub struct Including {
 pub struct ColumnSpec {
     pub name: String,
     pub data_type: DataType,
+    pub has_c_collation: bool,
     /// True for NOT NULL, false for NULL.
     pub not_null: Option<bool>,
     pub value: Option<ValueSource>,
@@ -269,7 +270,11 @@ pub struct Removal {
 
 #[derive(Debug)]
 pub enum ColumnAction {
-    SetType(DataType, Option<Expr>),
+    SetType {
+        data_type: DataType,
+        has_c_collation: bool,
+        using: Option<Expr>,
+    },
     SetDefault(Expr),
     DropDefault,
     SetNotNull,

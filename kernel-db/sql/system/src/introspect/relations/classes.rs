@@ -7,7 +7,7 @@ use super::super::oid::{self, Part};
 use super::super::privileges::acl_of;
 use super::super::rows::{Rows, row, set};
 use super::super::system_row_types;
-use super::types::{Properties, collation, is_by_value};
+use super::types::{Properties, column_collation, is_by_value};
 use kernel_sql_engine::catalog::{
     Catalog, ColumnDef, Identity, Index, IndexMethod, Relation, Table,
 };
@@ -180,7 +180,7 @@ fn attribute(rows: &mut Rows<'_>, relation: u32, number: u16, column: &ColumnDef
         },
         attgenerated = if column.generated.is_some() { "s" } else { "" },
         attislocal = true,
-        attcollation = collation(data_type),
+        attcollation = column_collation(column),
     );
 }
 

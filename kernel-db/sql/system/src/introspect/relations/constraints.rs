@@ -7,7 +7,7 @@ use super::super::model::{
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
 use super::classes::index_columns;
-use super::types::{collation, operator_class};
+use super::types::{column_collation, operator_class};
 use kernel_sql_engine::catalog::{
     Catalog, Deferral, IndexColumn, IndexMethod, IndexState, Relation,
 };
@@ -48,7 +48,7 @@ pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
             indisready = true,
             indislive = true,
             indkey = numbers.collect::<Vec<_>>(),
-            indcollation = keys().map(|(_, c)| collation(c.data_type)).collect::<Vec<_>>(),
+            indcollation = keys().map(|(_, c)| column_collation(c)).collect::<Vec<_>>(),
             indclass = classes.collect::<Vec<_>>(),
             indoption = options.collect::<Vec<_>>(),
             indexprs = Some(expressions).filter(|text| !text.is_empty()),

@@ -86,13 +86,21 @@ pub(super) fn is_by_value(data_type: DataType) -> bool {
     (1..=8).contains(&data_type.typlen())
 }
 
-pub(super) fn collation(data_type: DataType) -> u32 {
+fn collation(data_type: DataType) -> u32 {
     match data_type.scalar() {
         DataType::Name => oid::C_COLLATION,
         DataType::Text | DataType::Varchar | DataType::Bpchar | DataType::Citext => {
             oid::DEFAULT_COLLATION
         }
         _ => 0,
+    }
+}
+
+pub(super) fn column_collation(column: &kernel_sql_engine::catalog::ColumnDef) -> u32 {
+    if column.has_c_collation {
+        oid::C_COLLATION
+    } else {
+        collation(column.data_type)
     }
 }
 
