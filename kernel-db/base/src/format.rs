@@ -22,6 +22,8 @@ pub enum Format {
     LongChecksums,
     /// `ColumnDef::has_c_collation`.
     ColumnCollations,
+    /// `FunctionOptions::follows_built_in`.
+    BuiltInNames,
     /// `Database::had_roles`.
     DroppedRoles,
     /// `Stage::amendments`: the rows that a rollback keeps.
@@ -47,6 +49,7 @@ impl Format {
             Self::SessionLocks => 16,
             Self::LongChecksums => 16,
             Self::ColumnCollations => 16,
+            Self::BuiltInNames => 16,
             Self::DroppedRoles => 16,
             Self::RollbackAmendments => 16,
             Self::IrreversibleTables => 16,

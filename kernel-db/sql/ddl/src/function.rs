@@ -11,8 +11,9 @@ use super::options::function_options;
 use crate::constants::fixed;
 use crate::types::result_columns;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_sql_engine::bind::constants::Place;
-use kernel_sql_engine::bind::{bind_default, stored};
+use kernel_sql_engine::bind::{bind_default, is_built_in_name, stored};
 use kernel_sql_engine::catalog::{
     AclKind, ArgMode, BOOTSTRAP_ROLE, Catalog, ColumnDef, ColumnType, DO_BLOCK, FunctionArg,
     FunctionDef, Language, Meta, PUBLIC, Returns, RoutineKind,
@@ -22,6 +23,9 @@ use kernel_sql_syntax::ddl::namespace::Kind;
 use kernel_sql_syntax::{ident, object_name, parser};
 use kernel_sql_types::types::Polymorphic;
 use kernel_sql_types::{DataType, settings};
+
+/// Built-in functions that PostgreSQL lacks. A script may define them for PostgreSQL, and load here too.
+const HAVE_FALLBACKS: [&str; 2] = ["wait_for_change", "wait_in_line"];
 
 /// `text` is the statement's.
 pub(super) fn create_function(
@@ -69,13 +73,18 @@ fn store(
     text: &str,
 ) -> Result<()> {
     let types = def.arg_types();
-    // As in PostgreSQL, whose own functions are found before those of schema public. So a script can bring a
-    // function for servers that do not have it.
-    if change.catalog.schema_name(&def.meta) == PUBLIC && is_built_in(&def.name, &types) {
+    let is_twin = change.catalog.schema_name(&def.meta) == PUBLIC && is_built_in(&def.name, &types);
+    if is_twin && HAVE_FALLBACKS.contains(&def.name.as_str()) {
         let name = &def.name;
         let message = format!("function \"{name}\" is built in, skipping");
         change.tell(message);
         return Ok(());
+    }
+    if change.may_write(Format::BuiltInNames) {
+        def.options.follows_built_in = is_built_in_name(&def.name);
+    } else if is_twin {
+        return Err(Error::unsupported("a function with a built-in signature during an upgrade")
+            .hint("finish the upgrade first"));
     }
     let schema = change.catalog.schema_name(&def.meta);
     let overloads = change.catalog.functions_in(Some(schema), &def.name);
@@ -153,6 +162,7 @@ fn replace(
     }
     check_inputs_stay(existing, def)?;
     def.options.is_recorded = existing.options.is_recorded;
+    def.options.follows_built_in = existing.options.follows_built_in;
     let depends = std::mem::take(&mut def.meta.depends);
     (def.id, def.meta) = (
         existing.id,

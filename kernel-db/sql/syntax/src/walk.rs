@@ -110,3 +110,26 @@ pub fn relations<B>(
     }
     read(node, &mut Each(each))
 }
+
+/// Calls `each` with the name of every function that an expression or FROM calls.
+pub fn function_names(node: &mut impl VisitMut, each: impl FnMut(&mut ObjectName)) {
+    struct Each<F>(F);
+    impl<F: FnMut(&mut ObjectName)> VisitorMut for Each<F> {
+        type Break = ();
+
+        fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+            if let Expr::Function(call) = expr {
+                self.0(&mut call.name);
+            }
+            ControlFlow::Continue(())
+        }
+
+        fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+            if let TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } = factor {
+                self.0(name);
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    let _ = edit(node, &mut Each(each));
+}

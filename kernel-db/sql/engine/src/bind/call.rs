@@ -2,6 +2,7 @@
 
 mod extension;
 mod letters;
+pub(super) mod namesakes;
 mod patterns;
 mod sequences;
 mod user_aggregate;
@@ -23,7 +24,7 @@ use crate::aggregate::is_aggregate;
 use crate::cast::{CastContext, cannot_cast};
 use crate::catalog::{Flag, Privileges, no_schema};
 use crate::functions::{
-    Function, Lookup, does_not_exist, is_function, is_ordered_set, resolve_function, resolve_unary,
+    Function, does_not_exist, is_function, is_ordered_set, resolve_function, resolve_unary,
     unknown_function,
 };
 use crate::plan::{Expr, RoutineCall};
@@ -143,7 +144,8 @@ impl Binder<'_> {
         if let Some(call) = super::composites::with_whole_rows(call) {
             return self.function(&call);
         }
-        let call_parts = parts(call)?;
+        let mut call_parts = parts(call)?;
+        self.keep_to_schema(&mut call_parts);
         if let Some(folded) = self.user_aggregate(&call_parts, call.over.as_ref())? {
             return Ok(folded);
         }
@@ -157,7 +159,7 @@ impl Binder<'_> {
     }
 
     fn call(&mut self, call: Call<'_>) -> Result<Typed> {
-        if is_aggregate(&call.name) {
+        if is_aggregate(&call.name) && !self.means_plain_function(&call)? {
             return self.aggregate(&call);
         }
         if call.star || call.distinct || call.filter.is_some() || !call.order.is_empty() {
@@ -191,6 +193,7 @@ impl Binder<'_> {
         }
         if let Some(chosen) = self.overload(&call, &args)? {
             self.check_procedure(&chosen.def, &call)?;
+            self.note_namesake(&chosen.def, call.span.start);
             let made = self.routine(&chosen, args)?;
             let made = if chosen.def.returns.set {
                 self.set_call(expression_call(&chosen.def.name, made.expr, made.data_type))?
@@ -508,21 +511,14 @@ impl Binder<'_> {
         };
         let declared = Vec::from_iter(args.iter().map(|arg| self.declared_type(arg)));
         let types = Vec::from_iter(declared.iter().map(|of| self.catalog.base_type(*of)));
-        // Only a superuser's function may come before a built-in one. Otherwise any role could
-        // change the meaning of a policy or a view by its search path.
-        let is_built_in = || {
-            returns_rows(name)
-                || Lookup::named(name).next().is_some()
-                || resolve_function(name, &types).is_ok()
-        };
-        if schema.is_none() && !named.is_empty() && is_built_in() {
-            named.retain(|def| self.catalog.is_superuser_role(def.meta.owner));
+        if schema.is_none() && !named.is_empty() {
+            self.drop_hidden(&mut named, call, &types)?;
         }
         if named.is_empty() {
             return Ok(None);
         }
         match arguments::choose(&named, call, &types)? {
-            None if !is_function(name) && !returns_rows(name) => {
+            None if !namesakes::is_built_in_name(name) => {
                 Err(unknown_function(name, &types))
             }
             chosen => chosen

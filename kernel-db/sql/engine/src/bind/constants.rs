@@ -8,6 +8,8 @@
 //! Only the binder knows the type of a literal. [`rewrite`] binds the text once, and the binder
 //! reports each literal that it gives a type.
 //!
+//! The same pass adds the schema to a call of a user's function that has a built-in name.
+//!
 //! Earlier releases stored literals as they were written. The binder reads those under the
 //! settings of their database. One that names the current time, or that does not parse there, is
 //! still read by each session.
@@ -29,7 +31,7 @@ use crate::{Category, DataType, Value, text};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
 use kernel_sql_syntax::print::query_text;
-use kernel_sql_syntax::{parser, walk};
+use kernel_sql_syntax::{name_span, object_name, parser, walk};
 
 /// What a stored text is, and so what its names mean.
 #[derive(Clone, Copy)]
@@ -50,6 +52,10 @@ pub enum Place<'t> {
 pub trait Edit {
     /// False spares the binding of a text without other literals.
     fn may_change(&self, literal: &str) -> bool;
+    /// True for a new definition, whose calls of users' functions with built-in names need a schema.
+    fn is_new(&self) -> bool {
+        false
+    }
     /// The new text of a literal of this type, if it changes.
     fn change(&mut self, catalog: &Catalog, literal: &str, of: DataType) -> Result<Option<String>>;
 }
@@ -63,6 +69,10 @@ pub struct Fix {
 impl Edit for Fix {
     fn may_change(&self, literal: &str) -> bool {
         may_be_time(literal)
+    }
+
+    fn is_new(&self) -> bool {
+        self.now_us.is_some()
     }
 
     fn change(&mut self, catalog: &Catalog, literal: &str, of: DataType) -> Result<Option<String>> {
@@ -115,6 +125,8 @@ pub(super) struct Literals {
     /// keeps the address from being used again.
     untyped: HashMap<usize, (Arc<str>, Location)>,
     typed: HashMap<Location, DataType>,
+    /// The schemas of the called functions that have a built-in name.
+    schemas: HashMap<Location, String>,
 }
 
 impl Binder<'_> {
@@ -144,6 +156,16 @@ impl Binder<'_> {
         }
         let _settings = enter_database_settings(self.catalog);
         read(self.catalog, text, of, None).ok()
+    }
+
+    /// Notes the function that the call at this position means.
+    pub(super) fn note_namesake(&mut self, def: &FunctionDef, at: Location) {
+        if let Some(literals) = &mut self.literals
+            && def.options.follows_built_in
+            && !self.authority.is_stored
+        {
+            literals.schemas.insert(at, self.catalog.schema_name(&def.meta).to_string());
+        }
     }
 
     fn bind_at(&mut self, expr: &ast::Expr, place: Place<'_>) -> Result<()> {
@@ -212,6 +234,14 @@ fn rewrite_tree<T: VisitMut>(
         may_change |= edit.may_change(literal);
         Ok(None)
     })?;
+    if edit.is_new() {
+        walk::function_names(tree, |name| {
+            if let Ok((None, name)) = object_name(name) {
+                let named = catalog.functions_named(&name);
+                may_change |= named.iter().any(|def| def.options.follows_built_in);
+            }
+        });
+    }
     if !may_change {
         return Ok(false);
     }
@@ -224,10 +254,19 @@ fn rewrite_tree<T: VisitMut>(
     // The caller binds the text again, and reports its errors with their positions.
     let _ = bind(&mut binder, tree);
     let literals = binder.literals.take().unwrap_or_default();
-    edit_literals(tree, |at, literal| match literals.typed.get(&at) {
+    let mut is_changed = edit_literals(tree, |at, literal| match literals.typed.get(&at) {
         Some(of) => edit.change(catalog, literal, *of),
         None => Ok(None),
-    })
+    })?;
+    walk::function_names(tree, |name| {
+        let schema = literals.schemas.get(&name_span(name).start);
+        if let Some(schema) = schema.filter(|_| edit.is_new() && name.0.len() == 1) {
+            let schema = super::stored::identifier(schema);
+            name.0.insert(0, ast::ObjectNamePart::Identifier(schema));
+            is_changed = true;
+        }
+    });
+    Ok(is_changed)
 }
 
 /// Changes the literals of a stored text.
@@ -237,7 +276,7 @@ pub fn rewrite(
     place: Place<'_>,
     edit: &mut dyn Edit,
 ) -> Result<()> {
-    if !text.contains(['\'', '$']) {
+    if !text.contains(['\'', '$', '(']) {
         return Ok(());
     }
     let scope = match place {

@@ -86,6 +86,7 @@ use super::variants::Variants;
 use super::{DataType, Value};
 pub use as_of::stamp;
 pub use branch::{merged_rules, select_guard};
+pub use call::namesakes::is_built_in_name;
 pub use coerce::{cast_expr, spelled_out};
 pub use domains::{domain_check, domain_rules};
 use kernel_base::error::{Error, Result};

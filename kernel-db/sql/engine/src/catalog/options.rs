@@ -33,6 +33,10 @@ pub struct FunctionOptions {
     /// Its body was written as `RETURN expression`, so its literals are fixed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_fixed_body: bool,
+    /// A built-in function had its name when it was created. Any other function comes before a
+    /// built-in one with its signature, because stored definitions may mean it by that name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_built_in: bool,
     /// Set for CREATE AGGREGATE. The function then has no body.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aggregate: Option<UserAggregate>,
