@@ -60,6 +60,24 @@ async fn every_kind_of_query_reads_the_past() {
             assert_eq!(query(&client, sql).await, expected, "{sql} after {change}");
         }
     }
+    let changes = "CREATE TABLE later (k int); ALTER VIEW summary RENAME TO total;
+        DROP FUNCTION add_anyway()";
+    query(&writer, changes).await;
+    for (sql, expected) in [
+        ("SELECT string_agg(tablename, ' ') FROM pg_tables WHERE schemaname = 'public'", "t"),
+        ("SELECT table_name FROM information_schema.views WHERE table_schema = 'public'", "summary"),
+        ("SELECT count(*) FROM pg_indexes WHERE tablename = 't'", "1"),
+        ("SELECT oid::regproc FROM pg_proc WHERE proname = 'add_anyway' AND pg_function_is_visible(oid)", "add_anyway"),
+        ("SELECT to_regclass('later') IS NULL", "t"),
+        ("SELECT run('SELECT count(*) FROM pg_class WHERE relname = $$later$$')", "0"),
+        ("SELECT sum(v) FROM t, pg_class WHERE relname = 'summary'", "55"),
+    ] {
+        assert_eq!(query(&client, sql).await, expected, "{sql}");
+    }
+    for relation in ["pg_locks", "pg_stat_activity"] {
+        let refused = client.simple_query(&format!("TABLE {relation}")).await;
+        assert_eq!(refused.unwrap_err().code().unwrap().code(), "0A000");
+    }
     for clock in ["now()", "statement_timestamp()", "clock_timestamp()"] {
         let alone = format!("SELECT {}", micros(clock));
         assert_eq!(query(&client, &alone).await, then);

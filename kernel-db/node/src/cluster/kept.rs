@@ -350,6 +350,23 @@ impl Snapshots {
         Ok(catalog)
     }
 
+    /// The catalogue at a stamp, if that can still be read.
+    pub async fn catalog_as_of(&self, ts: u64, deadline: Instant) -> Result<Arc<Catalog>> {
+        let moment = kernel_sql::settings::Moment::Stamp(ts);
+        let (_, kept) = self.resolve(&moment, kernel_host::clock::wall_us(), deadline).await?;
+        if let Some(kept) = kept {
+            return self.catalog_of(&kept, deadline).await;
+        }
+        // No snapshot has so many erasures.
+        let key = (ts, u64::MAX);
+        if let Some(catalog) = self.caches.catalogues.borrow_mut().get(&key) {
+            return Ok(Arc::clone(catalog));
+        }
+        let catalog = self.catalog_at(ts, deadline).await?;
+        self.caches.catalogues.borrow_mut().put(key, Arc::clone(&catalog));
+        Ok(catalog)
+    }
+
     /// The number of partitions under the catalogue of an earlier time.
     pub fn partitions_in(&self, then: &Catalog) -> u32 {
         then.layout()

@@ -62,7 +62,7 @@ impl SystemExtension for SystemCatalog {
     }
 
     fn cast_to_reg(&self, catalog: &Catalog, value: &Value, to: DataType) -> Result<Value> {
-        introspect::reg::cast(catalog, value, to)
+        introspect::reg::cast(catalog.described(), value, to)
     }
 
     fn type_name(&self, catalog: &Catalog, data_type: DataType) -> String {

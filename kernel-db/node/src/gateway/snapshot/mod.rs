@@ -88,7 +88,8 @@ impl Gateway {
         reads_all: bool,
     ) -> Result<Vec<Outcome>> {
         let system = self.views.for_tables(&system_tables(&read.plans)).await;
-        let snapshot = self.open_snapshot(read, large, reads_all).await?;
+        let mut snapshot = self.open_snapshot(read, large, reads_all).await?;
+        snapshot.described = self.described_catalog(read).await?;
         if read.stream.is_some() {
             // Rows that were sent cannot be taken back, so their plan must be current beforehand.
             self.schema.refresh(read.deadline).await?;

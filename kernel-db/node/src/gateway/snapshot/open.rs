@@ -17,7 +17,7 @@ use crate::gateway::plans::CachedPlan;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::TxnEnv;
 use kernel_replication::txn::busy::LargeCommits;
-use kernel_sql::catalog::Catalog;
+use kernel_sql::catalog::{Catalog, Flag};
 use kernel_sql::exec::branch::require_trunk;
 use kernel_sql::prepare::{Kind, Prepared};
 use kernel_sql::settings::Moment;
@@ -31,6 +31,8 @@ pub(super) struct Snapshot {
     pub is_past: bool,
     /// The catalogue of a named snapshot.
     pub then: Option<Arc<Catalog>>,
+    /// Under `dbos.as_of`, the catalogue of that time, if a statement may describe it.
+    pub described: Option<Arc<Catalog>>,
 }
 
 impl Gateway {
@@ -77,7 +79,21 @@ impl Gateway {
             groups,
             is_past,
             then: None,
+            described: None,
         })
+    }
+
+    /// See [`Snapshot::described`].
+    pub(super) async fn described_catalog(&self, read: &SnapshotRead) -> Result<Option<Arc<Catalog>>> {
+        let describes = |plan: &Arc<CachedPlan>| {
+            !plan.is_ddl() && (plan.prepared.is_dynamic() || plan.prepared.dependencies.has(Flag::DESCRIBES))
+        };
+        match read.scope {
+            ReadScope::SessionTime(ts) if read.plans.iter().any(describes) => {
+                Box::pin(self.snapshots.catalog_as_of(ts, read.deadline)).await.map(Some)
+            }
+            _ => Ok(None),
+        }
     }
 
     /// The time that AS OF SYSTEM TIME names. Without a history, the present is the only time.
@@ -154,6 +170,7 @@ impl Gateway {
             groups,
             is_past: true,
             then,
+            described: None,
         })
     }
 }
@@ -169,7 +186,7 @@ impl Snapshot {
     /// If the schema was another at this moment: the statement planned for it, and until when its
     /// rows can be read, in microseconds since the epoch.
     pub fn go_back(&mut self, plan: &CachedPlan) -> Result<Option<(Prepared, i64)>> {
-        let (oldest, newest) = match &self.then {
+        let (oldest, newest) = match self.then.as_ref().or(self.described.as_ref()) {
             Some(then) => (then.version, then.version),
             None => self.store.schemas(&self.groups)?,
         };
@@ -181,6 +198,9 @@ impl Snapshot {
             None => plan.catalog.as_of(oldest, newest),
         };
         past.catalog.set_rights_version(oldest);
+        if let Some(earlier) = &self.described {
+            past.catalog.describe(earlier)?;
+        }
         self.store.refuse(past.without);
         self.store.find_present_rows(past.moved);
         let prepared = plan.over(past.catalog)?;

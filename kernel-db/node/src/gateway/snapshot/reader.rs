@@ -68,7 +68,8 @@ impl Reader {
     pub fn run_on_thread(mut self) -> Result<Ran> {
         let mut statements = self.job.read.work.statements.clone();
         let mut retained_until_us = i64::MAX;
-        let goes_back = self.snapshot.is_past && !self.snapshot.groups.is_empty();
+        let goes_back = self.snapshot.is_past && !self.snapshot.groups.is_empty()
+            || self.snapshot.described.is_some();
         for (plan, (statement, params)) in self.job.read.plans.iter().zip(&mut statements) {
             if goes_back
                 && !plan.is_ddl()
@@ -112,6 +113,7 @@ impl Reader {
             return false;
         };
         self.snapshot.is_past
+            && self.snapshot.described.is_none()
             && plan.prepared.cost.is_short()
             && self.job.read.stream.is_none()
             && !self.snapshot.store.has_remote_sources()

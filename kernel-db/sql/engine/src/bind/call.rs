@@ -265,6 +265,13 @@ impl Binder<'_> {
         ) {
             Flag::WAITS.note();
         }
+        if call.name.starts_with("pg_get_")
+            || ["_is_visible", "_description", "_updatable", "_has_property", "format_type"]
+                .iter()
+                .any(|end| call.name.ends_with(end))
+        {
+            Flag::DESCRIBES.note();
+        }
         check_has_over(&call.name)?;
         if !is_function(&call.name) {
             self.refuse_other_as_call(&call.name, &args)?;

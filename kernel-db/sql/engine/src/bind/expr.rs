@@ -20,6 +20,9 @@ impl Binder<'_> {
         let bound = self.nested(|binder| {
             binder.with_collation(|binder| binder.expr_inner(super::rows::unnested(e)))
         });
+        if bound.as_ref().is_ok_and(|bound| bound.data_type.scalar().is_reg()) {
+            crate::catalog::Flag::DESCRIBES.note();
+        }
         bound.map_err(|error| self.at_expression(error, e))
     }
 

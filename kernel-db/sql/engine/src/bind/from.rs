@@ -10,7 +10,7 @@ use super::nested_join::keeps_right;
 use super::recursive::CteOf;
 use super::scope::ScopeTable;
 use crate::DataType;
-use crate::catalog::{BOOTSTRAP_ROLE, PolicyCommand, Privileges, Relation, Table};
+use crate::catalog::{BOOTSTRAP_ROLE, Flag, KERNEL_SCHEMA, PolicyCommand, Privileges, Relation, Table};
 use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::utility::copy::TARGET_ALIAS;
@@ -400,6 +400,10 @@ impl Binder<'_> {
     fn system_source(&mut self, table: std::sync::Arc<Table>) -> Source {
         if table.is_system && !self.authority.is_stored {
             self.system_relations.push(table.clone());
+        }
+        // The settings belong to the session.
+        if table.is_system && table.schema != KERNEL_SCHEMA && table.name != "pg_settings" {
+            Flag::DESCRIBES.note();
         }
         Source::System { table }
     }

@@ -56,6 +56,8 @@ impl Flag {
     /// It has an expression that a stored definition may have typed otherwise: a regular expression
     /// on `char(n)`, or an IN, NULLIF or CASE over mixed types. Only [`super::upgrade`] reads it.
     pub const RETYPED: Self = Self(16);
+    /// It may describe objects: it reads a relation of the catalogue, or calls one of its functions.
+    pub const DESCRIBES: Self = Self(128);
 
     /// Marks the statement or function that is being planned on this thread.
     pub fn note(self) {

@@ -120,6 +120,8 @@ pub struct Catalog {
     pub branch: Option<Arc<crate::exec::branch::Rules>>,
     /// Some in a catalogue for the past. See [`Catalog::set_rights_version`].
     rights_version: Option<u64>,
+    /// See [`Catalog::described`]. It has the same scope.
+    earlier: Option<Arc<Catalog>>,
     objects: RedBlackTreeMapSync<u32, Object>,
     names: Names,
     /// The oids that were put or removed since [`Catalog::take_changed`].

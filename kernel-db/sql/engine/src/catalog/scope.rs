@@ -7,8 +7,9 @@ use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use super::{Actor, Catalog, FunctionDef, NameScope, TriggerCall, TriggerEvent};
+use super::{Actor, Catalog, FunctionDef, NameScope, Privileges, TriggerCall, TriggerEvent};
 use crate::plan::BoundTrigger;
+use kernel_base::error::Result;
 
 /// Scoped handles that one catalogue caches. The cache is emptied when it is full.
 const SCOPES_MAX: usize = 256;
@@ -83,8 +84,30 @@ impl Catalog {
     }
 
     pub fn set_scope(&mut self, scope: Arc<NameScope>) {
+        self.earlier = self.earlier.take().map(|earlier| earlier.scoped(&scope));
         self.scope = scope;
         self.cache = Cache::default();
+    }
+
+    /// The objects that `pg_catalog` and its functions show. Under `dbos.as_of` they are those of
+    /// that time, although statements still name today's.
+    pub fn described(&self) -> &Self {
+        self.earlier.as_deref().unwrap_or(self)
+    }
+
+    /// As [`Catalog::described`], as a handle.
+    pub fn described_handle(self: &Arc<Self>) -> Arc<Self> {
+        Arc::clone(self.earlier.as_ref().unwrap_or(self))
+    }
+
+    /// Makes the catalogue describe `earlier`. 42501 unless the role could connect then.
+    pub fn describe(&mut self, earlier: &Arc<Self>) -> Result<()> {
+        if let Some(database) = self.secured_database() {
+            self.require(database, Privileges::CONNECT)?;
+        }
+        self.earlier = Some(earlier.scoped(&self.scope));
+        self.cache = Cache::default();
+        Ok(())
     }
 
     /// The same objects under another scope. Equal scopes share a handle and its compiled code.
@@ -104,6 +127,7 @@ impl Catalog {
         }
         let handle = Arc::new(Self {
             scope: Arc::clone(scope),
+            earlier: self.earlier.as_ref().map(|earlier| earlier.scoped(scope)),
             cache: Cache {
                 root: Arc::downgrade(&root),
                 ..Cache::default()

@@ -13,6 +13,9 @@ use kernel_base::error::{Error, Result};
 /// The relations of the schema `dbos` whose rows carry their own time.
 const HISTORIES: [&str; 3] = ["events", "samples", "replica_samples"];
 
+/// How the relations of `pg_catalog` begin that show the nodes' state.
+const ACTIVITY: [&str; 4] = ["pg_locks", "pg_sequences", "pg_stat_", "pg_statio_"];
+
 impl ExecCtx<'_> {
     /// 25006 under the setting. `what` completes "cannot ...".
     #[inline]
@@ -23,13 +26,19 @@ impl ExecCtx<'_> {
         }
     }
 
-    /// The nodes do not keep their earlier state, so most relations of `dbos` have no past.
+    /// The nodes do not keep their earlier state, so most relations of `dbos` have no past. Nor
+    /// have locks, statistics and the values of sequences.
     pub(super) fn check_system_relation(&self, table: &Table) -> Result<()> {
-        let has_past = table.schema != KERNEL_SCHEMA || HISTORIES.contains(&table.name.as_str());
-        match self.reads_past() && !has_past {
-            true => Err(only_present(&format!("dbos.{}", table.name))),
-            false => Ok(()),
+        let name = table.name.as_str();
+        let has_past = if table.schema == KERNEL_SCHEMA {
+            HISTORIES.contains(&name)
+        } else {
+            !ACTIVITY.iter().any(|start| name.starts_with(start))
+        };
+        if self.reads_past() && !has_past {
+            return Err(only_present(&format!("{}.{name}", table.schema)));
         }
+        Ok(())
     }
 
     pub(crate) fn check_lookup(&self, lookup: Lookup) -> Result<()> {

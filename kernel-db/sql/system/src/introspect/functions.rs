@@ -2,6 +2,7 @@
 //!
 //! As in PostgreSQL, a function returns NULL for an oid that no object has.
 
+use super::catalog_of;
 use super::built_in;
 use super::model::{
     Class, Constraint, function_by_oid, object_by_oid, schema_by_oid, schema_comment,

@@ -2,6 +2,7 @@
 //!
 //! The result is NULL for an unknown object, and for a property of another level.
 
+use super::catalog_of;
 use super::functions::stable;
 use super::model::{Class, index_or_primary};
 use super::oid;
@@ -10,7 +11,7 @@ use kernel_base::error::Result;
 use kernel_sql_engine::catalog::oid::oid_of;
 use kernel_sql_engine::catalog::{Index, IndexMethod, Relation};
 use kernel_sql_engine::functions::overload::Overload;
-use kernel_sql_engine::functions::{FnCtx, catalog_of};
+use kernel_sql_engine::functions::FnCtx;
 use kernel_sql_types::DataType::{Bool, Int4, Oid, Regclass, Text};
 use kernel_sql_types::Value;
 

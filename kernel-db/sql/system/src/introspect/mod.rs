@@ -32,3 +32,11 @@ pub(crate) mod type_limits;
 pub(crate) mod updatable;
 
 pub(crate) use relations::rows;
+
+use kernel_sql_engine::catalog::Catalog;
+use kernel_sql_engine::functions::FnCtx;
+
+/// The catalogue whose objects a function describes.
+fn catalog_of<'a>(ctx: &FnCtx<'a>) -> &'a Catalog {
+    kernel_sql_engine::functions::catalog_of(ctx).described()
+}

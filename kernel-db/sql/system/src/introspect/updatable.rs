@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use super::catalog_of;
 use super::functions::stable;
 use super::model::Class;
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::oid::oid_of;
 use kernel_sql_engine::catalog::{Catalog, Relation, TriggerEvent, View};
 use kernel_sql_engine::functions::overload::Overload;
-use kernel_sql_engine::functions::{FnCtx, catalog_of};
+use kernel_sql_engine::functions::FnCtx;
 use kernel_sql_types::DataType::{Bool, Int2, Int4, Regclass};
 use kernel_sql_types::Value;
 use kernel_sql_types::quote::{qualified, quoted_identifier};

@@ -40,7 +40,11 @@ const MONITORED: [&str; 5] = [
 
 /// The rows of a system relation.
 pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::SharedRows> {
-    let catalog = ctx.acting_catalog();
+    let mut catalog = ctx.acting_catalog();
+    // The others check the caller's rights, which must not be those of an earlier time.
+    if table.schema != KERNEL_SCHEMA {
+        catalog = catalog.described_handle();
+    }
     let mut rows = Rows::new(&catalog, table)?;
     let from_catalog = match table.schema.as_str() {
         KERNEL_SCHEMA if MONITORED.contains(&&*table.name) && !catalog.may_monitor(ctx.role()) => {
