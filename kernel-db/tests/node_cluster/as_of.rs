@@ -64,13 +64,28 @@ async fn every_kind_of_query_reads_the_past() {
         DROP FUNCTION add_anyway()";
     query(&writer, changes).await;
     for (sql, expected) in [
-        ("SELECT string_agg(tablename, ' ') FROM pg_tables WHERE schemaname = 'public'", "t"),
-        ("SELECT table_name FROM information_schema.views WHERE table_schema = 'public'", "summary"),
+        (
+            "SELECT string_agg(tablename, ' ') FROM pg_tables WHERE schemaname = 'public'",
+            "t",
+        ),
+        (
+            "SELECT table_name FROM information_schema.views WHERE table_schema = 'public'",
+            "summary",
+        ),
         ("SELECT count(*) FROM pg_indexes WHERE tablename = 't'", "1"),
-        ("SELECT oid::regproc FROM pg_proc WHERE proname = 'add_anyway' AND pg_function_is_visible(oid)", "add_anyway"),
+        (
+            "SELECT oid::regproc FROM pg_proc WHERE proname = 'add_anyway' AND pg_function_is_visible(oid)",
+            "add_anyway",
+        ),
         ("SELECT to_regclass('later') IS NULL", "t"),
-        ("SELECT run('SELECT count(*) FROM pg_class WHERE relname = $$later$$')", "0"),
-        ("SELECT sum(v) FROM t, pg_class WHERE relname = 'summary'", "55"),
+        (
+            "SELECT run('SELECT count(*) FROM pg_class WHERE relname = $$later$$')",
+            "0",
+        ),
+        (
+            "SELECT sum(v) FROM t, pg_class WHERE relname = 'summary'",
+            "55",
+        ),
     ] {
         assert_eq!(query(&client, sql).await, expected, "{sql}");
     }

@@ -139,7 +139,10 @@ impl Logins {
         }
         context.settings.extend(database.settings.clone());
         let ctype = database.ctype.as_deref().unwrap_or("C");
-        context.put("lc_ctype", (ctype != DEFAULT_CTYPE).then(|| ctype.to_string()));
+        context.put(
+            "lc_ctype",
+            (ctype != DEFAULT_CTYPE).then(|| ctype.to_string()),
+        );
         let own = catalog
             .role(&context.user)
             .map(|role| role.settings.clone());

@@ -353,7 +353,9 @@ impl Snapshots {
     /// The catalogue at a stamp, if that can still be read.
     pub async fn catalog_as_of(&self, ts: u64, deadline: Instant) -> Result<Arc<Catalog>> {
         let moment = kernel_sql::settings::Moment::Stamp(ts);
-        let (_, kept) = self.resolve(&moment, kernel_host::clock::wall_us(), deadline).await?;
+        let (_, kept) = self
+            .resolve(&moment, kernel_host::clock::wall_us(), deadline)
+            .await?;
         if let Some(kept) = kept {
             return self.catalog_of(&kept, deadline).await;
         }
@@ -363,7 +365,10 @@ impl Snapshots {
             return Ok(Arc::clone(catalog));
         }
         let catalog = self.catalog_at(ts, deadline).await?;
-        self.caches.catalogues.borrow_mut().put(key, Arc::clone(&catalog));
+        self.caches
+            .catalogues
+            .borrow_mut()
+            .put(key, Arc::clone(&catalog));
         Ok(catalog)
     }
 

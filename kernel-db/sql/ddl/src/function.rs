@@ -83,8 +83,10 @@ fn store(
     if change.may_write(Format::BuiltInNames) {
         def.options.follows_built_in = is_built_in_name(&def.name);
     } else if is_twin {
-        return Err(Error::unsupported("a function with a built-in signature during an upgrade")
-            .hint("finish the upgrade first"));
+        return Err(
+            Error::unsupported("a function with a built-in signature during an upgrade")
+                .hint("finish the upgrade first"),
+        );
     }
     let schema = change.catalog.schema_name(&def.meta);
     let overloads = change.catalog.functions_in(Some(schema), &def.name);

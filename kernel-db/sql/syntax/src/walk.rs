@@ -125,7 +125,13 @@ pub fn function_names(node: &mut impl VisitMut, each: impl FnMut(&mut ObjectName
         }
 
         fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
-            if let TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } = factor {
+            if let TableFactor::Table {
+                name,
+                args: Some(_),
+                ..
+            }
+            | TableFactor::Function { name, .. } = factor
+            {
                 self.0(name);
             }
             ControlFlow::Continue(())

@@ -84,13 +84,19 @@ impl Gateway {
     }
 
     /// See [`Snapshot::described`].
-    pub(super) async fn described_catalog(&self, read: &SnapshotRead) -> Result<Option<Arc<Catalog>>> {
+    pub(super) async fn described_catalog(
+        &self,
+        read: &SnapshotRead,
+    ) -> Result<Option<Arc<Catalog>>> {
         let describes = |plan: &Arc<CachedPlan>| {
-            !plan.is_ddl() && (plan.prepared.is_dynamic() || plan.prepared.dependencies.has(Flag::DESCRIBES))
+            !plan.is_ddl()
+                && (plan.prepared.is_dynamic() || plan.prepared.dependencies.has(Flag::DESCRIBES))
         };
         match read.scope {
             ReadScope::SessionTime(ts) if read.plans.iter().any(describes) => {
-                Box::pin(self.snapshots.catalog_as_of(ts, read.deadline)).await.map(Some)
+                Box::pin(self.snapshots.catalog_as_of(ts, read.deadline))
+                    .await
+                    .map(Some)
             }
             _ => Ok(None),
         }

@@ -159,7 +159,10 @@ pub fn commit_rows(
         && let Some(database) = committed.object(DEFAULT_DATABASE)
     {
         let stored = stamped(database.clone(), version, &mut garbage).to_bytes()?;
-        writes.push((row_key(OBJECT, version, DEFAULT_DATABASE), Some(stored.into())));
+        writes.push((
+            row_key(OBJECT, version, DEFAULT_DATABASE),
+            Some(stored.into()),
+        ));
     }
     if due_us > 0 {
         postpone(change, &mut garbage, committed, due_us);

@@ -100,14 +100,20 @@ pub(super) fn add_row_id(table: &mut Table) {
 }
 
 /// Whether the column is stored with the collation `C`, if `is_c` asks for that.
-pub(super) fn recorded_collation(change: &Change<'_>, column: &ColumnDef, is_c: bool) -> Result<bool> {
+pub(super) fn recorded_collation(
+    change: &Change<'_>,
+    column: &ColumnDef,
+    is_c: bool,
+) -> Result<bool> {
     let is_c = is_c && column.data_type.scalar().category() == Category::String;
     if !is_c || change.may_write(Format::ColumnCollations) {
         return Ok(is_c);
     }
     if change.catalog.knows_unicode() {
-        return Err(Error::unsupported("a column with COLLATE \"C\" during an upgrade")
-            .hint("finish the upgrade first"));
+        return Err(
+            Error::unsupported("a column with COLLATE \"C\" during an upgrade")
+                .hint("finish the upgrade first"),
+        );
     }
     Ok(false)
 }

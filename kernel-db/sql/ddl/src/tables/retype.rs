@@ -75,9 +75,9 @@ pub(super) fn is_conversion_input(column: &str, actions: &[Action]) -> bool {
     };
     actions.iter().any(|action| match action {
         Action::AlterColumn(name, action) if name != column => match &**action {
-            ColumnAction::SetType { using: Some(using), .. } => {
-                kernel_sql_syntax::walk::expressions(using, find).is_break()
-            }
+            ColumnAction::SetType {
+                using: Some(using), ..
+            } => kernel_sql_syntax::walk::expressions(using, find).is_break(),
             _ => false,
         },
         _ => false,
@@ -105,7 +105,12 @@ pub(super) fn retype_columns(
         let Action::AlterColumn(name, action) = action else {
             continue;
         };
-        let ColumnAction::SetType { data_type: sql, has_c_collation, using } = &**action else {
+        let ColumnAction::SetType {
+            data_type: sql,
+            has_c_collation,
+            using,
+        } = &**action
+        else {
             continue;
         };
         let position = column_of(&old, name)?;

@@ -79,8 +79,13 @@ fn edit(change: &mut Change<'_>, def: &mut CompositeDef, actions: &[FieldAction]
                     format!("types can have at most {COLUMNS_MAX} attributes"),
                 ));
             }
-            FieldAction::Add(name, sql) => def.fields.push(Some(field(change, name, super::uncollated(change, sql)?)?)),
-            FieldAction::Retype(name, sql) => *slot(def, name)? = Some(field(change, name, super::uncollated(change, sql)?)?),
+            FieldAction::Add(name, sql) => {
+                def.fields
+                    .push(Some(field(change, name, super::uncollated(change, sql)?)?))
+            }
+            FieldAction::Retype(name, sql) => {
+                *slot(def, name)? = Some(field(change, name, super::uncollated(change, sql)?)?)
+            }
             FieldAction::Rename(old, new) => slot(def, old)?
                 .iter_mut()
                 .for_each(|own| own.name.clone_from(new)),

@@ -171,7 +171,8 @@ fn uncollated<'d>(
     declared: &'d kernel_sql_syntax::ddl::types::Declared,
 ) -> Result<&'d sqlparser::ast::DataType> {
     if declared.is_collated && change.catalog.knows_unicode() {
-        let error = kernel_base::error::Error::unsupported("COLLATE in a domain or a composite type");
+        let error =
+            kernel_base::error::Error::unsupported("COLLATE in a domain or a composite type");
         return Err(error.hint("give the collation to the table's column, or to the expression"));
     }
     Ok(&declared.data_type)

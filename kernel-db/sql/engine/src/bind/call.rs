@@ -266,9 +266,15 @@ impl Binder<'_> {
             Flag::WAITS.note();
         }
         if call.name.starts_with("pg_get_")
-            || ["_is_visible", "_description", "_updatable", "_has_property", "format_type"]
-                .iter()
-                .any(|end| call.name.ends_with(end))
+            || [
+                "_is_visible",
+                "_description",
+                "_updatable",
+                "_has_property",
+                "format_type",
+            ]
+            .iter()
+            .any(|end| call.name.ends_with(end))
         {
             Flag::DESCRIBES.note();
         }
@@ -525,9 +531,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         match arguments::choose(&named, call, &types)? {
-            None if !namesakes::is_built_in_name(name) => {
-                Err(unknown_function(name, &types))
-            }
+            None if !namesakes::is_built_in_name(name) => Err(unknown_function(name, &types)),
             chosen => chosen
                 .map(|it| it.instantiate(&declared, self.catalog))
                 .transpose(),

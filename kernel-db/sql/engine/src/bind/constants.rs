@@ -164,7 +164,9 @@ impl Binder<'_> {
             && def.options.follows_built_in
             && !self.authority.is_stored
         {
-            literals.schemas.insert(at, self.catalog.schema_name(&def.meta).to_string());
+            literals
+                .schemas
+                .insert(at, self.catalog.schema_name(&def.meta).to_string());
         }
     }
 

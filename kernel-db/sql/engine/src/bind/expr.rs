@@ -20,7 +20,10 @@ impl Binder<'_> {
         let bound = self.nested(|binder| {
             binder.with_collation(|binder| binder.expr_inner(super::rows::unnested(e)))
         });
-        if bound.as_ref().is_ok_and(|bound| bound.data_type.scalar().is_reg()) {
+        if bound
+            .as_ref()
+            .is_ok_and(|bound| bound.data_type.scalar().is_reg())
+        {
             crate::catalog::Flag::DESCRIBES.note();
         }
         bound.map_err(|error| self.at_expression(error, e))
@@ -29,8 +32,12 @@ impl Binder<'_> {
     fn collate(&mut self, expr: &ast::Expr, collation: &ast::ObjectName) -> Result<Typed> {
         let name = collation.to_string().to_lowercase();
         match name.trim_start_matches("pg_catalog.").trim_matches('"') {
-            "c" | "posix" => self.expr(expr).inspect(|_| self.collation = Collation::ExplicitC),
-            "default" => self.expr(expr).inspect(|_| self.collation = Collation::ExplicitDefault),
+            "c" | "posix" => self
+                .expr(expr)
+                .inspect(|_| self.collation = Collation::ExplicitC),
+            "default" => self
+                .expr(expr)
+                .inspect(|_| self.collation = Collation::ExplicitDefault),
             _ => Err(Error::unsupported(format!("collation {collation}"))
                 .hint("text sorts as COLLATE \"C\"")),
         }

@@ -10,7 +10,9 @@ use super::nested_join::keeps_right;
 use super::recursive::CteOf;
 use super::scope::ScopeTable;
 use crate::DataType;
-use crate::catalog::{BOOTSTRAP_ROLE, Flag, KERNEL_SCHEMA, PolicyCommand, Privileges, Relation, Table};
+use crate::catalog::{
+    BOOTSTRAP_ROLE, Flag, KERNEL_SCHEMA, PolicyCommand, Privileges, Relation, Table,
+};
 use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::utility::copy::TARGET_ALIAS;
@@ -135,7 +137,8 @@ impl Binder<'_> {
         }
         let (factor, collation) = self.apart(|binder| binder.factor(relation));
         let mut factor = factor?;
-        factor.has_c_arguments = collation.is_c() && matches!(factor.source, Source::Functions { .. });
+        factor.has_c_arguments =
+            collation.is_c() && matches!(factor.source, Source::Functions { .. });
         if !self.names_with_query(relation) {
             factor.make_lockable();
         }

@@ -91,8 +91,10 @@ pub(super) fn refuse_unit_as_alias(mut entry: &ast::Expr) -> Result<()> {
                 && literal.leading_precision.is_none()
                 && literal_modifier(literal).is_none() =>
         {
-            Err(Error::unsupported(format!("{literal} at the end of a result column"))
-                .hint("put the unit into the string, as in interval '3 days'"))
+            Err(
+                Error::unsupported(format!("{literal} at the end of a result column"))
+                    .hint("put the unit into the string, as in interval '3 days'"),
+            )
         }
         _ => Ok(()),
     }

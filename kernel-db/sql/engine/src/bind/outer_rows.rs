@@ -22,7 +22,8 @@ pub(super) fn may_have_outer_join(from: &[ast::TableWithJoins]) -> bool {
     let is_nested = |relation: &TableFactor| matches!(relation, TableFactor::NestedJoin { .. });
     let may_be_outer = |join: &ast::Join| {
         use JoinOperator::{CrossJoin, Inner, Join};
-        is_nested(&join.relation) || !matches!(join.join_operator, Join(_) | Inner(_) | CrossJoin(_))
+        is_nested(&join.relation)
+            || !matches!(join.join_operator, Join(_) | Inner(_) | CrossJoin(_))
     };
     from.iter()
         .any(|item| is_nested(&item.relation) || item.joins.iter().any(may_be_outer))
@@ -41,7 +42,8 @@ impl Scope {
                     ..
                 }) => {
                     for arg in &list.args {
-                        if let FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) = arg {
+                        if let FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) = arg
+                        {
                             self.row_references.extend(alias(name));
                         }
                     }

@@ -11,9 +11,9 @@ use crate::plan::{Expr, JoinKind, Query, QueryBody, SetKind, Source, Step};
 use crate::prepare::Column;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
-use kernel_sql_types::letters::Collation;
 use kernel_sql_syntax::ident;
 use kernel_sql_types::errors::no_column;
+use kernel_sql_types::letters::Collation;
 
 impl Binder<'_> {
     pub(super) fn query(&mut self, query: &ast::Query) -> Result<Query> {

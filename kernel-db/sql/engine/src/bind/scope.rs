@@ -47,6 +47,12 @@ pub struct ScopeTable {
     pub offset: usize,
     /// The id of the stored table, if it is one.
     pub table: Option<u32>,
+    /// The positions of the columns with the collation `C`.
+    pub c_columns: Vec<usize>,
+    /// It is on the null side of an outer join.
+    pub may_be_missing: bool,
+    /// The position of a column that is NULL only if the row is missing.
+    pub witness: Option<usize>,
     /// One for each column.
     pub declarations: Vec<crate::plan::Declaration>,
 }
@@ -343,11 +349,18 @@ impl Binder<'_> {
                 .into_iter()
                 .zip(table.columns.iter().map(|own| own.1))
                 .collect();
-            with_names(
+            let is_missing = match table.witness.filter(|_| table.may_be_missing) {
+                Some(at) => Expr::IsNull {
+                    expr: Box::new(Self::place(depth, table.offset + at, DataType::Bool).expr),
+                    negated: false,
+                },
+                None => Expr::Const(Value::Bool(table.may_be_missing)),
+            };
+            with_names_unless(
                 Expr::Row(fields.collect()),
                 Record::describing(columns, table.table)
                     .with_modifiers(table.declarations.iter().map(|declared| declared.modifier)),
-                is_joined,
+                is_missing,
             )
         }))
     }

@@ -169,7 +169,8 @@ impl Binder<'_> {
                     }
                     let (_, table) = object_name(name)?;
                     let columns = self.wildcard(Some(&table));
-                    let columns = columns.map_err(|e| self.at(e, kernel_sql_syntax::name_span(name)))?;
+                    let columns =
+                        columns.map_err(|e| self.at(e, kernel_sql_syntax::name_span(name)))?;
                     self.add_columns(&mut selected, columns)?;
                 }
                 SelectItem::UnnamedExpr(e) => {

@@ -202,7 +202,8 @@ impl<'a> Renamer<'a> {
             // Only the binder knows which calls mean these. `constants::rewrite` qualifies them.
             let namesakes = overloads.extract_if(.., |def| def.options.follows_built_in);
             let namesakes = Vec::from_iter(namesakes.map(|def| def.id));
-            self.named.extend(namesakes.into_iter().filter(|_| self.called.is_some()));
+            self.named
+                .extend(namesakes.into_iter().filter(|_| self.called.is_some()));
         }
         if let Some(extension) = self.old.function_extension(schema.as_deref(), &plain)
             && overloads.iter().all(|def| {

@@ -85,7 +85,10 @@ fn ctid(table: &Table, column: &dyn Fn(usize) -> Typed) -> Typed {
     };
     let values = table.visible_columns().iter().enumerate().map(value);
     let is_row_id = Expr::Const(Value::Bool(table.hidden_row_id));
-    let head = [Typed::new(count, DataType::Int8), Typed::new(is_row_id, DataType::Bool)];
+    let head = [
+        Typed::new(count, DataType::Int8),
+        Typed::new(is_row_id, DataType::Bool),
+    ];
     let all = head.into_iter().chain(key.chain(values));
     let (args, types) = all.map(|own| (own.expr, own.data_type)).unzip();
     Typed::new(Expr::call(row_id::ctid(types), args), DataType::Tid)

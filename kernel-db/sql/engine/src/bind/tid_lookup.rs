@@ -22,7 +22,8 @@ impl Expr {
         let Self::Function { function, args } = self else {
             return None;
         };
-        let (row_id::CTID, [Self::Const(count), _, columns @ ..]) = (function.name, &args[..]) else {
+        let (row_id::CTID, [Self::Const(count), _, columns @ ..]) = (function.name, &args[..])
+        else {
             return None;
         };
         let key = columns

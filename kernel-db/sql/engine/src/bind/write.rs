@@ -384,7 +384,11 @@ impl Binder<'_> {
         let (table, alias) = self.written_table(&target.relation, TriggerEvent::Delete)?;
         let mut rules = self.rules(&table, Writes::Delete)?;
         self.write_scope(|binder| {
-            if delete.using.as_deref().is_some_and(super::outer_rows::may_have_outer_join) {
+            if delete
+                .using
+                .as_deref()
+                .is_some_and(super::outer_rows::may_have_outer_join)
+            {
                 binder.scope()?.note_row_names(delete);
             }
             let others = delete.using.as_deref().unwrap_or_default();

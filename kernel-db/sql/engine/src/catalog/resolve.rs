@@ -110,7 +110,10 @@ impl Catalog {
         let Some(database) = database else {
             return false;
         };
-        let is_restoring = database.restore.as_ref().is_some_and(|restore| !restore.finished);
+        let is_restoring = database
+            .restore
+            .as_ref()
+            .is_some_and(|restore| !restore.finished);
         if self.version == FIRST_VERSION || is_restoring {
             super::dependencies::note(|| super::Key::object(database.meta.oid));
         }

@@ -29,9 +29,10 @@ impl Query {
 impl Source {
     pub(crate) fn has_c_collation(&self, column: usize) -> bool {
         match self {
-            Self::Table { table, .. } => {
-                table.columns.get(column).is_some_and(|def| def.has_c_collation)
-            }
+            Self::Table { table, .. } => table
+                .columns
+                .get(column)
+                .is_some_and(|def| def.has_c_collation),
             Self::Query(query) => query.has_c_collation(column),
             Self::System { .. } | Self::Working { .. } | Self::Functions { .. } => false,
         }

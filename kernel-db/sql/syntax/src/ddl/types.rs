@@ -117,8 +117,12 @@ fn cascade(p: &mut Parser<'_>) -> bool {
 
 fn data_type(p: &mut Parser<'_>) -> Parsed<Declared> {
     let data_type = p.parse_data_type()?;
-    let is_collated = eat(p, "collate") && dotted_name(p)?.last().is_some_and(|name| name != "default");
-    Ok(Declared { data_type, is_collated })
+    let is_collated =
+        eat(p, "collate") && dotted_name(p)?.last().is_some_and(|name| name != "default");
+    Ok(Declared {
+        data_type,
+        is_collated,
+    })
 }
 
 fn new_field(p: &mut Parser<'_>) -> Parsed<FieldAction> {

@@ -2,8 +2,8 @@
 //!
 //! As in PostgreSQL, a function returns NULL for an oid that no object has.
 
-use super::catalog_of;
 use super::built_in;
+use super::catalog_of;
 use super::model::{
     Class, Constraint, function_by_oid, object_by_oid, schema_by_oid, schema_comment,
 };
@@ -15,7 +15,7 @@ use kernel_base::error::Result;
 use kernel_sql_engine::catalog::oid::oid_of;
 use kernel_sql_engine::catalog::{Catalog, FunctionDef, Relation, system};
 use kernel_sql_engine::functions::overload::{Overload, TEXT_ARRAY, f};
-use kernel_sql_engine::functions::{Eval, FnCtx, brin, catalog_of};
+use kernel_sql_engine::functions::{Eval, FnCtx, brin};
 use kernel_sql_types::DataType::{
     self, Bool, Char, Int4, Name, Oid, Regclass, Regnamespace, Regproc, Regprocedure, Regrole,
     Regtype, Text,

@@ -10,8 +10,8 @@ use super::rows::Cell;
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::oid::oid_of;
 use kernel_sql_engine::catalog::{Index, IndexMethod, Relation};
-use kernel_sql_engine::functions::overload::Overload;
 use kernel_sql_engine::functions::FnCtx;
+use kernel_sql_engine::functions::overload::Overload;
 use kernel_sql_types::DataType::{Bool, Int4, Oid, Regclass, Text};
 use kernel_sql_types::Value;
 

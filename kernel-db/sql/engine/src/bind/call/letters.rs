@@ -28,7 +28,10 @@ impl Binder<'_> {
     }
 
     /// Binds what does not pass its collation on, and returns that too.
-    pub(in crate::bind) fn apart<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> (T, Collation) {
+    pub(in crate::bind) fn apart<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> T,
+    ) -> (T, Collation) {
         let of_siblings = std::mem::take(&mut self.collation);
         let bound = bind(self);
         (bound, std::mem::replace(&mut self.collation, of_siblings))
@@ -87,8 +90,10 @@ impl Binder<'_> {
             let mut mode = self.letter_mode(if folds { of } else { DataType::Text });
             if folds && of == DataType::Citext && mode != Mode::Citext {
                 if !self.authority.is_stored {
-                    return Err(Error::unsupported("a regular expression on citext with collation C")
-                        .hint("cast it to text, and use ~* or the flag i"));
+                    return Err(Error::unsupported(
+                        "a regular expression on citext with collation C",
+                    )
+                    .hint("cast it to text, and use ~* or the flag i"));
                 }
                 mode = Mode::Citext;
             }

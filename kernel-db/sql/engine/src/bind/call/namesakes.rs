@@ -54,14 +54,19 @@ impl Binder<'_> {
             return;
         }
         let named = self.catalog.functions_in(Some(PUBLIC), &call.name);
-        if named.iter().any(|def| def.options.follows_built_in || !self.authority.is_stored) {
+        if named
+            .iter()
+            .any(|def| def.options.follows_built_in || !self.authority.is_stored)
+        {
             call.name = format!("{PUBLIC}.{}", call.name);
         }
     }
 
     /// True if a call with the name of a built-in aggregate means a user's plain function.
     pub(super) fn means_plain_function(&mut self, call: &Call<'_>) -> Result<bool> {
-        let named = self.catalog.functions_in(call.written.0.as_deref(), &call.written.1);
+        let named = self
+            .catalog
+            .functions_in(call.written.0.as_deref(), &call.written.1);
         if call.star || !named.iter().any(|def| def.options.follows_built_in) {
             return Ok(false);
         }
@@ -106,8 +111,13 @@ impl Binder<'_> {
             && !is_trusted(&chosen.def)
         {
             let schema = self.catalog.schema_name(&chosen.def.meta);
-            return Err(Error::unsupported(format!("calling {schema}.{name} without its schema"))
-                .hint(format!("write {schema}.{name}, or pg_catalog.{name} for the built-in function")));
+            return Err(
+                Error::unsupported(format!("calling {schema}.{name} without its schema")).hint(
+                    format!(
+                        "write {schema}.{name}, or pg_catalog.{name} for the built-in function"
+                    ),
+                ),
+            );
         }
         Ok(())
     }

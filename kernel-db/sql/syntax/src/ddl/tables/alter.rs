@@ -148,7 +148,11 @@ impl Reader<'_, '_> {
             let data_type = self.parser.parse_data_type()?;
             let has_c_collation = self.collation()? == Some(true);
             let using = self.take("using").then(|| self.expr()).transpose()?;
-            ColumnAction::SetType { data_type, has_c_collation, using }
+            ColumnAction::SetType {
+                data_type,
+                has_c_collation,
+                using,
+            }
         } else if self.take("set default") {
             ColumnAction::SetDefault(self.expr()?)
         } else if self.take("drop default") {
