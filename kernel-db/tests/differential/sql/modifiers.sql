@@ -46,9 +46,7 @@ CREATE FUNCTION pl_row(p numeric, c varchar) RETURNS item LANGUAGE plpgsql AS $$
 BEGIN RETURN ROW(1, p::numeric(6,2), c::varchar(3)); END $$;
 SELECT * FROM pl_row(1.005, 'a');
 CREATE FUNCTION pl_loose(p numeric, c varchar) RETURNS item LANGUAGE plpgsql AS $$ BEGIN RETURN ROW(1, p, c); END $$;
--- differs: PL/pgSQL converts a returned row to the modifiers of its type; PostgreSQL gives 42804
 SELECT * FROM pl_loose(1.005, 'a');
--- differs: PL/pgSQL converts a returned row to the modifiers of its type; PostgreSQL gives 42804
 SELECT * FROM pl_loose(1, 'toolong');
 CREATE FUNCTION pl_next() RETURNS SETOF item LANGUAGE plpgsql AS $$
 DECLARE r record;
@@ -121,6 +119,10 @@ UPDATE item SET code = 'b' WHERE id = 4 RETURNING price;
 DROP TRIGGER patch ON item;
 CREATE TRIGGER patch INSTEAD OF INSERT ON shown FOR EACH ROW EXECUTE FUNCTION patch('{"price": 1.005}');
 INSERT INTO shown VALUES (5) RETURNING price;
+CREATE FUNCTION peek() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN NEW.id := (jsonb_populate_record(NEW, '{"price": 1.005}')).price * 1000; RETURN NEW; END $$;
+CREATE OR REPLACE TRIGGER patch INSTEAD OF INSERT ON shown FOR EACH ROW EXECUTE FUNCTION peek();
+INSERT INTO shown VALUES (5) RETURNING id;
 CREATE FUNCTION other_row() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN ROW(NEW.id, 1.005, 'a'::varchar); END $$;
 CREATE TRIGGER other_row BEFORE INSERT ON item FOR EACH ROW EXECUTE FUNCTION other_row();
 -- differs: PL/pgSQL converts a returned row to the modifiers of its type; PostgreSQL gives 42804

@@ -4,6 +4,7 @@ use super::Compiler;
 use crate::DataType;
 use crate::catalog::{Dependencies, FunctionDef, upgrade};
 use crate::plpgsql::code::{Code, IntoCode, Item, NextRow, RaiseCode, ResultShape, UsingOption};
+use crate::plpgsql::field::FullType;
 use crate::plpgsql::scope::Variable;
 use crate::prepare::Kind;
 use kernel_base::error::{Error, Result};
@@ -113,8 +114,7 @@ impl Compiler<'_> {
             ));
         }
         if self.def.returns.columns.is_empty() {
-            let value = self.value(fragment, self.def.returns.data_type)?;
-            return Ok(Code::ReturnNext(NextRow::Value(value)));
+            return self.return_next_scalar(fragment);
         }
         let name: Name = fragment
             .text
@@ -146,6 +146,21 @@ impl Compiler<'_> {
         check_row(self.def, &types)?;
         self.deferred = false;
         Ok(Code::ReturnNext(NextRow::Slots(slots)))
+    }
+
+    /// A value of a domain passes through a variable, whose assignment checks it.
+    fn return_next_scalar(&mut self, value: &Fragment) -> Result<Code> {
+        let of = FullType::declared(self.catalog, self.def.returns.declared_type());
+        let value = self.fitted_value(value, of.base, of.modifier)?;
+        if of.declared == of.base {
+            return Ok(Code::ReturnNext(NextRow::Value(value)));
+        }
+        let slot = self.variable("", of, false)?;
+        let assign = Code::Assign(self.place(slot, of.base), value);
+        Ok(Code::If {
+            arms: Vec::new(),
+            otherwise: vec![assign, Code::ReturnNext(NextRow::Slots(vec![slot]))],
+        })
     }
 
     pub(super) fn return_query(&mut self, query: &Fragment) -> Result<Code> {
