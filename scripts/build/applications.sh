@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the applications of kernel-db/tests/clients/applications into FOLDER, each part once.
-# A part is a Python application (pins/NAME.txt), `node`, `go`, `java`, `debian` or `gitea`. The
-# default is all. Debian's packages are only unpacked, so no service starts. Gitea needs micromamba.
+# A part is a Python application (pins/NAME.txt), `node`, `n8n`, `go`, `java`, `debian` or `gitea`.
+# The default is all. Debian's packages are only unpacked, so no service starts. Gitea needs micromamba.
 #
 # usage: applications.sh FOLDER [PART...]
 set -euo pipefail
@@ -31,10 +31,16 @@ install_python() {
     "$pins/$(basename "$1").txt"
 }
 
+# Installs the lock file in folder $2, or else that of the scenarios in JavaScript.
 install_node() {
   mkdir "$1"
-  cp "$pins"/package*.json "$1"
+  cp "${2:-$pins}"/package*.json "$1"
   npm ci --prefix "$1" --silent --no-audit --no-fund --no-update-notifier --ignore-scripts
+}
+
+# n8n takes xlsx from its maker's site. The pins replace it by npm's release, which no scenario calls.
+install_n8n() {
+  install_node "$1" "$pins/n8n"
 }
 
 # `make check` must not need Go or Java, so their lints run here.
@@ -98,11 +104,12 @@ has() {
 }
 
 parts=("$@")
-[ $# -gt 0 ] || mapfile -t parts < <(basename -s .txt "$pins"/*.txt node debian gitea go java)
+[ $# -gt 0 ] || mapfile -t parts < <(basename -s .txt "$pins"/*.txt node n8n debian gitea go java)
 mkdir -p "$folder"
 for part in "${parts[@]}"; do
   case $part in
     node) once node install_node "$(cksum <"$pins/package-lock.json")" ;;
+    n8n) once n8n install_n8n "$(cksum <"$pins/n8n/package-lock.json")" ;;
     go)
       stamp=$(cat "$pins"/go.{mod,sum} "$scenarios"/*.go | cksum)
       once go install_go "$goose $migrate $miniflux $stamp"

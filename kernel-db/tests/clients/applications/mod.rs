@@ -52,6 +52,7 @@ long! {
     long_liquibase: "liquibase",
     long_mikroorm: "mikroorm",
     long_miniflux: "miniflux",
+    long_n8n: "n8n",
     long_parse_server: "parse_server",
     long_pgx: "pgx",
     long_postgraphile: "postgraphile",

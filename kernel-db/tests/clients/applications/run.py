@@ -54,7 +54,9 @@ def environment(installed, part):
     def folders(*patterns):
         return os.pathsep.join(str(path) for each in patterns for path in installed.glob(each))
 
-    programs = folders(f"{part}/bin", f"{part}/usr/*bin", "node/node_modules/.bin")
+    programs = folders(
+        f"{part}/bin", f"{part}/usr/*bin", f"{part}/node_modules/.bin", "node/node_modules/.bin"
+    )
     return {
         "APPLICATION": str(installed / part),
         "PATH": programs + os.pathsep + os.environ["PATH"],
