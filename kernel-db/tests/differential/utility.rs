@@ -352,6 +352,44 @@ fn cursors_scroll_and_end_with_their_transaction() {
 }
 
 #[test]
+fn cursors_and_portals_compute_only_the_rows_that_are_fetched() {
+    let mut both = Servers::start();
+    both.results(
+        "CREATE TABLE job (id int PRIMARY KEY); INSERT INTO job SELECT generate_series(1, 20)
+         CREATE TABLE sent (id int)
+         CREATE FUNCTION send(i int) RETURNS int LANGUAGE sql AS 'INSERT INTO sent VALUES (i) RETURNING i'
+         CREATE FUNCTION jobs() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM job'
+         BEGIN; DECLARE c CURSOR FOR SELECT send(id) FROM job ORDER BY id; SELECT count(*) FROM sent
+         FETCH 2 c; MOVE 3 c; SELECT count(*) FROM sent
+         SAVEPOINT s; FETCH c; ROLLBACK TO s; FETCH c; SELECT count(*) FROM sent
+         DELETE FROM job WHERE id > 18; FETCH ALL c; FETCH c; SELECT count(*) FROM sent; ROLLBACK
+         BEGIN; DECLARE c CURSOR FOR SELECT jobs(), (SELECT count(*) FROM job)
+         INSERT INTO job VALUES (21); FETCH c; ROLLBACK
+         BEGIN; DECLARE c CURSOR FOR SELECT id FROM job ORDER BY id FOR UPDATE; FETCH c
+         DELETE FROM job WHERE id = 2; SAVEPOINT s; DELETE FROM job WHERE id = 3; ROLLBACK TO s
+         FETCH 2 c; CLOSE c; DECLARE c CURSOR FOR SELECT 6 / (4 - id) FROM job ORDER BY id FOR SHARE
+         FETCH 2 c
+         FETCH c
+         ROLLBACK",
+    );
+    let query = "SELECT send(id) FROM job ORDER BY id";
+    let count = "SELECT count(*) FROM sent";
+    both.same("a row limit in an implicit transaction", |client| {
+        client.parse("", query).bind("", "", (0, 0), &[]);
+        client.execute("", 1).execute("", 2).sync()
+    });
+    both.results(count);
+    both.results("BEGIN");
+    both.same("a portal in parts", |client| {
+        client.parse("", query).bind("p", "", (0, 0), &[]);
+        client.bind("q", "", (0, 0), &[]).execute("q", 4);
+        client.execute("p", 3).run(count).execute("p", 17);
+        client.execute("p", 1).execute("p", 0);
+        client.run("FETCH 2 q").run(count).sync()
+    });
+}
+
+#[test]
 fn prepared_statements_take_arguments_as_assignments() {
     let mut both = Servers::start();
     both.queries(

@@ -21,6 +21,20 @@ BEGIN
 END $$;
 ";
 
+/// The same through a loop, whose batches hold rows that other workers change.
+const TAKE_IN_A_LOOP: &str = "
+CREATE OR REPLACE FUNCTION take() RETURNS int LANGUAGE plpgsql AS $$
+DECLARE task int; seen int := 0;
+BEGIN
+  FOR task IN SELECT id FROM queue WHERE state = 'waiting' FOR UPDATE SKIP LOCKED LOOP
+    seen := seen + 1;
+    EXIT WHEN seen = 11;
+  END LOOP;
+  UPDATE queue SET state = 'running' WHERE id = task;
+  RETURN task;
+END $$;
+";
+
 /// Takes tasks until there are none.
 async fn worker(client: Client) -> Vec<i32> {
     let mut taken = Vec::new();
@@ -57,5 +71,7 @@ async fn a_task_of_a_queue_is_taken_once() {
     take_all(&node, &client).await;
     let index = "CREATE INDEX ON queue (state)";
     client.batch_execute(index).await.unwrap();
+    take_all(&node, &client).await;
+    client.batch_execute(TAKE_IN_A_LOOP).await.unwrap();
     take_all(&node, &client).await;
 }

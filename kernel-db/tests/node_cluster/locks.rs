@@ -5,6 +5,7 @@ use kernel_db::node::Durability;
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, query, state};
+use crate::numbers::scrape;
 
 async fn clients(cluster: &Cluster, nodes: &[u64]) -> Vec<Client> {
     let clients = join_all(nodes.iter().map(|node| cluster.connect(*node))).await;
@@ -115,4 +116,69 @@ async fn a_connection_draws_dense_values_and_remembers_its_own() {
     assert_eq!(state(other, "SELECT currval('t_id_seq')").await, "55000");
     assert_eq!(query(other, "SELECT nextval('t_id_seq')").await, "10");
     assert_eq!(query(one, "SELECT lastval()").await, "9");
+}
+
+/// Bodies of functions that take the first free row of `{query}`.
+const TAKERS: [&str; 4] = [
+    "LANGUAGE sql AS '{query}'",
+    "LANGUAGE plpgsql AS 'DECLARE n int; BEGIN {query} INTO n; RETURN n; END'",
+    "LANGUAGE plpgsql AS 'DECLARE n int; BEGIN FOR n IN {query} LOOP RETURN n; END LOOP; END'",
+    "LANGUAGE plpgsql AS 'DECLARE c CURSOR FOR {query}; n int; BEGIN OPEN c; FETCH c INTO n; RETURN n; END'",
+];
+
+/// The costs are the locks, and the lookups in the state store. A scan of the long queue takes 400.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn taking_one_row_costs_the_same_in_a_long_queue() {
+    for partitions in [1, 4] {
+        let port = crate::ports::free(1);
+        let cluster = Cluster::prepare_steady(1, partitions, 1, Durability::Memory)
+            .configured(|config| config.metrics_port = port)
+            .started();
+        let both = clients(&cluster, &[1, 1]).await;
+        let client = &both[0];
+        let other = &both[1];
+        for (table, rows) in [("short", 100), ("long", 100_000)] {
+            for statement in [
+                format!("CREATE TABLE {table} (id int PRIMARY KEY, due int, rank int)"),
+                format!("CREATE INDEX ON {table} (due)"),
+                format!("INSERT INTO {table} SELECT g, -g, -g FROM generate_series(1, {rows}) g"),
+            ] {
+                query(client, &statement).await;
+            }
+        }
+        for order in ["", "ORDER BY id", "ORDER BY due", "ORDER BY rank"] {
+            for taker in TAKERS {
+                let mut costs = Vec::new();
+                for table in ["short", "long"] {
+                    let select = format!("SELECT id FROM {table} {order} FOR UPDATE SKIP LOCKED");
+                    let body = taker.replace("{query}", &select);
+                    let create = format!("CREATE OR REPLACE FUNCTION take() RETURNS int {body}");
+                    query(client, &create).await;
+                    query(client, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+                    let before = scrape(port)["dbos_state_lookups_total"];
+                    query(client, "SELECT take()").await;
+                    let lookups = scrape(port)["dbos_state_lookups_total"] - before;
+                    let free = format!(
+                        "SELECT count(*) FROM (SELECT FROM {table} WHERE id IN
+                           (SELECT id FROM {table} {order} LIMIT 20) FOR UPDATE SKIP LOCKED) free"
+                    );
+                    costs.push((query(other, &free).await, lookups));
+                    query(client, "ROLLBACK").await;
+                }
+                let case = format!("{partitions} partitions, {order}, {taker}: {costs:?}");
+                println!("{case}");
+                let free = if taker.contains("FOR n IN") {
+                    "10"
+                } else {
+                    "19"
+                };
+                assert!(costs.iter().all(|cost| cost.0 == free), "{case}");
+                // A sort without an index must read every row.
+                assert!(
+                    order == "ORDER BY rank" || costs[1].1 <= costs[0].1 + 50.0,
+                    "{case}"
+                );
+            }
+        }
+    }
 }

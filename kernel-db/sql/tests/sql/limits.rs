@@ -452,3 +452,40 @@ fn values_that_grow_by_themselves_are_bounded() {
         "54000"
     );
 }
+
+#[test]
+fn a_function_that_takes_one_row_of_a_queue_reads_no_more_of_a_long_one() {
+    let mut db = Database::off_the_core();
+    for (table, rows) in [("short", 100), ("long", 100_000)] {
+        db.run(&format!(
+            "CREATE TABLE {table} (id int PRIMARY KEY, due int); CREATE INDEX ON {table} (due);
+             INSERT INTO {table} SELECT g, -g FROM generate_series(1, {rows}) g"
+        ))
+        .unwrap();
+    }
+    for order in ["", "ORDER BY id", "ORDER BY due"] {
+        for body in [
+            "LANGUAGE sql AS '{query}'",
+            "LANGUAGE sql AS 'SELECT * FROM ({query}) free LIMIT 1'",
+            "LANGUAGE plpgsql AS 'DECLARE n int; BEGIN {query} INTO n; RETURN n; END'",
+            "LANGUAGE plpgsql AS 'DECLARE n int; BEGIN FOR n IN {query} LOOP RETURN n; END LOOP; END'",
+            "LANGUAGE plpgsql AS 'DECLARE c CURSOR FOR {query}; BEGIN FOR r IN c LOOP RETURN r.id; END LOOP; END'",
+        ] {
+            let [short, long] = ["short", "long"].map(|table| {
+                let query = format!("SELECT id FROM {table} {order} FOR UPDATE SKIP LOCKED");
+                let body = body.replace("{query}", &query);
+                db.run(&format!(
+                    "CREATE OR REPLACE FUNCTION take() RETURNS int {body}"
+                ))
+                .unwrap();
+                db.rows.scanned = 0;
+                db.run("SELECT take()").unwrap();
+                db.rows.scanned
+            });
+            assert!(
+                short == long && long <= 32,
+                "{order}, {body}: {short}, {long}"
+            );
+        }
+    }
+}
