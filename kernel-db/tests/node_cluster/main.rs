@@ -55,6 +55,7 @@ mod schema;
 mod scrub;
 mod searches;
 mod secure;
+mod sequences;
 mod short_path;
 mod short_reads;
 mod snapshots;
