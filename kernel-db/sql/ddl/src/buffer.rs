@@ -69,13 +69,14 @@ impl Store for Buffer<'_> {
             return Ok(());
         }
         let range = Bytes::copy_from_slice(scan.from)..Bytes::copy_from_slice(scan.to);
-        let own = self.writes.range(range);
+        let buffered = self.writes.range(range);
         // Each deletion may hide one of the rows that the store returns.
-        let hidden = own.clone().filter(|(_, value)| value.is_none()).count();
-        let (limit, mut stored) = (scan.limit.saturating_add(hidden), Vec::new());
+        let hidden = buffered.clone().filter(|(_, value)| value.is_none()).count();
+        let limit = scan.limit.saturating_add(hidden);
+        let mut stored = Vec::new();
         self.store.scan(Scan { limit, ..scan }, &mut stored)?;
         let mut rows: BTreeMap<Bytes, Bytes> = stored.into_iter().collect();
-        for (key, value) in own {
+        for (key, value) in buffered {
             match value {
                 Some(value) => rows.insert(key.clone(), value.clone()),
                 None => rows.remove(key),

@@ -52,7 +52,7 @@ pub(super) fn create_database(
 }
 
 fn given<'a>(options: &'a [(String, Option<String>)], name: &str) -> Option<&'a str> {
-    options.iter().find(|own| own.0 == name)?.1.as_deref()
+    options.iter().find(|option| option.0 == name)?.1.as_deref()
 }
 
 /// 0A000 unless the locale for sorting orders text by its bytes.

@@ -22,7 +22,7 @@ impl Keeper<'_> {
         if !later.is_enabled || earlier == later {
             return;
         }
-        let Some(mut table) = self.target.table_by_oid(oid).map(|own| Table::clone(own)) else {
+        let Some(mut table) = self.target.table_by_oid(oid).map(|table| Table::clone(table)) else {
             return;
         };
         if !earlier.is_enabled {
