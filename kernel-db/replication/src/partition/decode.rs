@@ -18,8 +18,8 @@ use super::encode::{
 use kernel_base::head::LARGE_BYTES_MIN;
 use kernel_storage::{AppliedEntry, Op, Section, SessionRecord, Versioned};
 
-/// Room for the changes of a typical small entry.
-const OPS_RESERVED: usize = 8;
+/// Room for the changes of a typical section.
+const SECTION_OPS_RESERVED: usize = 4;
 
 /// What [`payload`] does not add to its entry.
 pub struct Remainder {
@@ -52,11 +52,12 @@ pub fn payload(data: &Bytes, entry: &mut AppliedEntry) -> Result<Remainder, Deco
         rest = after;
     }
     before = &before[..before.len() - rest.len()];
-    entry.ops.reserve(OPS_RESERVED);
+    entry.ops.reserve(count_fields(rest, PAYLOAD_OP));
     while let Some((op, after)) = row_change(data, rest, PAYLOAD_OP) {
         entry.ops.push(op);
         rest = after;
     }
+    entry.sessions.reserve(count_fields(rest, PAYLOAD_SESSION));
     while let Some(after) = add_response(data, rest, entry) {
         rest = after;
     }
@@ -128,6 +129,16 @@ pub fn field(bytes: &[u8], key: u8) -> Option<(&[u8], &[u8])> {
     }
 }
 
+/// How many fields with `key` start `bytes`. Counting costs less than growing a vector.
+fn count_fields(mut bytes: &[u8], key: u8) -> usize {
+    let mut count = 0;
+    while let Some((_, after)) = field(bytes, key) {
+        count += 1;
+        bytes = after;
+    }
+    count
+}
+
 /// As [`field`], from the length on.
 fn long_field(mut rest: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
@@ -139,7 +150,7 @@ fn long_field(mut rest: &[u8]) -> Option<(&[u8], &[u8])> {
 fn section<'a>(data: &Bytes, bytes: &'a [u8]) -> Option<(Section, &'a [u8])> {
     let (body, after) = field(bytes, PAYLOAD_SECTION)?;
     let (ts, mut rest) = number_field(body, SECTION_TS).unwrap_or((0, body));
-    let mut ops = Vec::with_capacity(OPS_RESERVED / 2);
+    let mut ops = Vec::with_capacity(SECTION_OPS_RESERVED);
     while !rest.is_empty() {
         let op;
         (op, rest) = row_change(data, rest, SECTION_OP)?;
