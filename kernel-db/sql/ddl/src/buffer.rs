@@ -71,7 +71,10 @@ impl Store for Buffer<'_> {
         let range = Bytes::copy_from_slice(scan.from)..Bytes::copy_from_slice(scan.to);
         let buffered = self.writes.range(range);
         // Each deletion may hide one of the rows that the store returns.
-        let hidden = buffered.clone().filter(|(_, value)| value.is_none()).count();
+        let hidden = buffered
+            .clone()
+            .filter(|(_, value)| value.is_none())
+            .count();
         let limit = scan.limit.saturating_add(hidden);
         let mut stored = Vec::new();
         self.store.scan(Scan { limit, ..scan }, &mut stored)?;

@@ -1,6 +1,7 @@
 //! Reads the clauses that sqlparser's tree has no field for. The rewrites carry them as marks.
 
 pub use crate::dialect::{symmetric_bound, variadic_array};
+pub use crate::rewrite::column_types::referenced_column;
 pub use crate::rewrite::do_block::is_do;
 pub use crate::rewrite::element_assignment::{assigned_element, assigned_element_mut};
 pub use crate::rewrite::insert::{Overriding, conflict_target, overriding};

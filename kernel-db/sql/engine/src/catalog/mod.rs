@@ -13,6 +13,7 @@ mod acl;
 mod audit;
 mod casts;
 mod column_access;
+mod declared;
 mod dependencies;
 mod enums;
 mod extension;

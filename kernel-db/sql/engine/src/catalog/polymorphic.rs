@@ -11,6 +11,7 @@ use super::{ArgMode, Catalog, ColumnDef, ColumnType, FunctionDef};
 use crate::DataType;
 use crate::functions::Binding;
 use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::clauses::referenced_column;
 use kernel_sql_syntax::object_name;
 use kernel_sql_types::types::Polymorphic;
 
@@ -21,6 +22,13 @@ pub(super) struct Instances(Mutex<Vec<Arc<FunctionDef>>>);
 impl Catalog {
     /// As [`Self::column_of_type`], for a function's argument or result.
     pub fn signature_column(&self, sql: &ast::DataType) -> Result<ColumnDef> {
+        if let Some(name) = referenced_column(sql) {
+            let column = self.referenced_column(&name)?;
+            return Ok(ColumnDef {
+                domain: column.domain,
+                ..ColumnDef::new("", column.data_type)
+            });
+        }
         self.column_of_type("", sql).or_else(|error| {
             let kind = polymorphic_kind(sql).ok_or(error)?;
             Ok(ColumnDef::new("", DataType::Any(kind)))

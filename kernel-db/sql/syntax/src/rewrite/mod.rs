@@ -9,6 +9,7 @@
 
 pub(crate) mod array_types;
 pub(crate) mod clause_order;
+pub(crate) mod column_types;
 pub(crate) mod do_block;
 pub(crate) mod element_assignment;
 pub(crate) mod insert;
@@ -34,6 +35,7 @@ pub fn rewrite(tokens: &[TokenWithSpan]) -> Result<Rewritten> {
     let mut tokens = tokens.to_vec();
     let as_of = take_as_of(&mut tokens)?;
     insert::rewrite(&mut tokens);
+    column_types::rewrite(&mut tokens);
     let tokens = query::rewrite(tables(tokens));
     query::check_storable(&tokens)?;
     let tokens = element_assignment::rewrite(tokens);

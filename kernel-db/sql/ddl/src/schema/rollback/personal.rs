@@ -18,10 +18,19 @@ impl Keeper<'_> {
         let Some(marks) = last.and_then(|last| last.personal.as_ref()) else {
             return Ok(());
         };
-        let Some(mut table) = self.target.table_by_oid(oid).map(|table| Table::clone(table)) else {
+        let Some(mut table) = self
+            .target
+            .table_by_oid(oid)
+            .map(|table| Table::clone(table))
+        else {
             return Ok(());
         };
-        let mut columns = Vec::from_iter(table.personal.iter().flat_map(|personal| personal.columns.clone()));
+        let mut columns = Vec::from_iter(
+            table
+                .personal
+                .iter()
+                .flat_map(|personal| personal.columns.clone()),
+        );
         let mut names = Vec::new();
         for &number in &marks.columns {
             if let Some(at) = table
@@ -87,7 +96,8 @@ pub(super) fn keep_new_opt_outs(
             continue;
         }
         let siblings = now.children(table.meta.parent);
-        let checks = siblings.filter(|object| object.as_function().is_some() && object.name() == check);
+        let checks =
+            siblings.filter(|object| object.as_function().is_some() && object.name() == check);
         let mut needed: Vec<u32> = checks.map(Object::oid).chain([oid]).collect();
         while let Some(oid) = needed.pop() {
             let Some(object) = now.object(oid).filter(|_| then.object(oid).is_none()) else {

@@ -22,7 +22,11 @@ impl Keeper<'_> {
         if !later.is_enabled || earlier == later {
             return;
         }
-        let Some(mut table) = self.target.table_by_oid(oid).map(|table| Table::clone(table)) else {
+        let Some(mut table) = self
+            .target
+            .table_by_oid(oid)
+            .map(|table| Table::clone(table))
+        else {
             return;
         };
         if !earlier.is_enabled {

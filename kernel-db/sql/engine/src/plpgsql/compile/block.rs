@@ -2,7 +2,6 @@
 
 use super::{Compiler, Enclosing};
 use crate::DataType;
-use crate::catalog::Relation;
 use crate::plpgsql::assignments::Start;
 use crate::plpgsql::code::{BlockCode, Code, HandlerCode, Place, Value1};
 use crate::plpgsql::field::{Field, FullType};
@@ -13,7 +12,7 @@ use kernel_sql_syntax::plpgsql::ast::{
     Block, Declaration, DeclarationKind, Fragment, Handler, Name, Statement, StatementKind,
     TypeName,
 };
-use kernel_sql_types::errors::{no_column_in, no_parameter, no_relation, no_type};
+use kernel_sql_types::errors::{no_parameter, no_type};
 
 /// What a variable is declared as.
 enum Declared {
@@ -167,19 +166,8 @@ impl Compiler<'_> {
                 if let Some((Variable::Scalar(slot), _)) = self.scopes.resolve(name) {
                     return Ok(Declared::Scalar(self.scopes.slots[slot].of));
                 }
-                let (column, table) = name
-                    .split_last()
-                    .ok_or_else(|| Error::internal("name without parts"))?;
-                if table.is_empty() {
-                    return Err(Error::new(
-                        sqlstate::UNDEFINED_OBJECT,
-                        format!("variable \"{column}\" does not exist"),
-                    ));
-                }
-                let (columns, _) = self.columns_of(&table.to_vec())?;
-                let found = columns.iter().find(|c| c.name == *column);
-                let missing = || no_column_in(column, &table.join("."));
-                Ok(Declared::Scalar(found.ok_or_else(missing)?.of))
+                let column = self.catalog.referenced_column(name)?;
+                Ok(Declared::Scalar(Field::of(column).of))
             }
         }
     }
@@ -222,24 +210,7 @@ impl Compiler<'_> {
 
     /// The columns of a relation, and its id.
     fn columns_of(&self, name: &Name) -> Result<(Vec<Field>, u32)> {
-        let (table, schema) = match name.as_slice() {
-            [table] => (table, None),
-            [schema, table] => (table, Some(schema.as_str())),
-            _ => {
-                return Err(Error::syntax(format!(
-                    "improper relation name {}",
-                    name.join(".")
-                )));
-            }
-        };
-        let (columns, id) = match self.catalog.relation(schema, table) {
-            Some(Relation::Table(table)) => {
-                (Vec::from_iter(table.visible_columns()), table.meta.oid)
-            }
-            Some(Relation::View(view)) => (view.columns.iter().collect(), view.meta.oid),
-            Some(Relation::Composite(def)) => (def.fields.iter().flatten().collect(), def.meta.oid),
-            _ => return Err(no_relation(&name.join("."))),
-        };
+        let (columns, id) = self.catalog.relation_columns(name)?;
         Ok((columns.into_iter().map(Field::of).collect(), id))
     }
 

@@ -1,0 +1,20 @@
+-- %TYPE in a signature is the column's type at that time, without its modifier.
+CREATE DOMAIN positive AS int CHECK (VALUE > 0);
+CREATE TABLE item (id positive PRIMARY KEY, price numeric(6,2), type int);
+INSERT INTO item VALUES (1, 10, 3);
+CREATE VIEW priced AS SELECT price FROM item;
+CREATE FUNCTION third(p item.price%TYPE) RETURNS public.item.price%TYPE LANGUAGE sql AS 'SELECT round(p / 3, 4)';
+SELECT third(1.23456), pg_get_function_arguments('third'::regproc), pg_get_function_result('third'::regproc);
+CREATE FUNCTION price_of(item.id % type, OUT price priced.price%TYPE) LANGUAGE plpgsql AS 'BEGIN price := $1 / 8.0; END';
+SELECT price_of(1);
+SELECT price_of(0);
+CREATE FUNCTION prices() RETURNS TABLE (id item.id%TYPE, price item.price%TYPE) LANGUAGE sql AS 'SELECT id, price FROM item';
+SELECT * FROM prices();
+CREATE PROCEDURE bump(INOUT p item.price%TYPE) LANGUAGE plpgsql AS 'BEGIN p := p + 0.001; END';
+CALL bump(1);
+COMMENT ON FUNCTION third(item.price%TYPE) IS 'a third';
+DROP PROCEDURE bump(item.price%TYPE);
+DROP FUNCTION third(item.price%TYPE);
+CREATE FUNCTION broken(item.absent%TYPE) RETURNS int LANGUAGE sql AS 'SELECT 1';
+CREATE FUNCTION broken(absent.id%TYPE) RETURNS int LANGUAGE sql AS 'SELECT 1';
+SELECT item.id % type FROM item;
