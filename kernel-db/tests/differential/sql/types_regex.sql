@@ -34,3 +34,15 @@ SELECT 'a' ~ '[[:foo:]]';
 SELECT 'aa' ~ '(a)\1';
 -- differs: not built: look-around
 SELECT 'ab' ~ 'a(?=b)';
+-- Each part takes the longest or the shortest text that the whole match allows, from left to right.
+SELECT regexp_match('Mrs Smith', '^(Mr|Mrs) ?(.*)$'), regexp_match('abc', '(a|ab)(c|bc)'), regexp_match('weeknights', '(week|wee)(night|knights)'), regexp_match('abc01234xyz', '(?:(.*?)(\d+)(.*)){1,1}');
+-- Only the last round of a repetition sets groups.
+SELECT regexp_match('ab', '((a)|b)*'), regexp_match('aaa', '(a*)+'), regexp_match('aaa', '(a*)*'), regexp_match('b', '(a*)*'), regexp_match('b', '(a*?)*'), regexp_match('abcd', '(ab|a|bcd|c|d){0,2}'), regexp_match('a', '(b){0}a');
+SELECT regexp_replace('abb', '(?:(a){1,1}?)b*', 'X'), regexp_replace('abb', '(a){1,1}?b*', 'X'), regexp_replace('aaa', '(?:b*){0}a+?', 'X');
+SELECT '_' SIMILAR TO '[[:alpha:]_]', '.' SIMILAR TO '[[:alpha:]_]', '%' SIMILAR TO '[]%]', 'aa' ~ '(?x)^a{ 2 }$', 'ab' ~ E'(?x)a\x0bb';
+SELECT regexp_like('a', 'a', 'qx');
+-- Long texts.
+SELECT length(m[1]), length(m[2]) FROM regexp_match(repeat('ab', 50000), '^(a|ab|b)*?(b.*)$') m;
+SELECT regexp_count(repeat('ab cd ', 20000), '(.*?) (.*)'), regexp_match(repeat('ab', 1000), '(a|ab|b)*');
+-- differs: a limit: each round reads to the end of the text
+SELECT regexp_match(repeat('a', 12000), '(a|a*b)*');

@@ -1,9 +1,15 @@
 //! Functions and operators of regular expressions. Positions count characters, from 1.
 
+mod automata;
+mod deterministic;
+mod groups;
 pub mod letters;
 mod matcher;
 mod pattern;
+pub mod released;
+mod similar;
 mod syntax;
+mod tree;
 mod unicode;
 
 use std::ops::Range;
@@ -17,7 +23,8 @@ use kernel_sql_types::letters::Mode;
 use kernel_sql_types::{Value, array};
 pub use matcher::Matcher;
 use pattern::{Match, Pattern};
-use syntax::{Options, similar_to_regex};
+use similar::similar_to_regex;
+use syntax::Options;
 
 #[rustfmt::skip]
 pub(super) static FUNCTIONS: &[Overload] = &[
@@ -41,14 +48,27 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("similar_to_escape", &[Text, Text], Text, |args, _| similar(args).map(Value::from)).optional(1),
 ];
 
-/// A pattern without the binder's mark, and the options for matching it against `text`.
-fn unmarked<'a>(text: &str, pattern: &'a str) -> (&'a str, Options) {
+/// A pattern without the binder's mark, and the options for matching it against a text.
+fn unmarked(is_text_ascii: bool, pattern: &str) -> (&str, Options) {
     let (pattern, mode) = kernel_sql_types::letters::unmarked(pattern);
     let mut options = Options::default();
     options.ignore_case = mode == Mode::Citext;
+    options.has_former_rules = released::are_in_force();
     // Unicode classes are slow to compile, and make no difference within ASCII.
-    options.is_unicode = mode != Mode::Ascii && !(text.is_ascii() && pattern.is_ascii());
+    options.is_unicode = mode != Mode::Ascii && !(is_text_ascii && pattern.is_ascii());
     (pattern, options)
+}
+
+/// As [`unmarked`], with a function's flags.
+fn options<'a>(is_text_ascii: bool, pattern: &'a str, flags: &str) -> Result<(&'a str, Options)> {
+    let (pattern, mut options) = unmarked(is_text_ascii, pattern);
+    for flag in flags.chars().filter(|flag| *flag != 'g') {
+        if !options.set(flag)? {
+            let message = format!("invalid regular expression option: \"{flag}\"");
+            return Err(Error::invalid_parameter(message));
+        }
+    }
+    Ok((pattern, options))
 }
 
 /// Whether the first argument matches the second.
@@ -63,13 +83,7 @@ fn compile(args: &[Value], flags_index: usize) -> Result<(Rc<Pattern>, bool)> {
         .get(flags_index)
         .and_then(Value::as_str)
         .unwrap_or_default();
-    let (pattern, mut options) = unmarked(args.text(0)?, args.text(1)?);
-    for flag in flags.chars().filter(|flag| *flag != 'g') {
-        if !options.set(flag)? {
-            let message = format!("invalid regular expression option: \"{flag}\"");
-            return Err(Error::invalid_parameter(message));
-        }
-    }
+    let (pattern, options) = options(args.text(0)?.is_ascii(), args.text(1)?, flags)?;
     Ok((Pattern::compile(pattern, options)?, flags.contains('g')))
 }
 
@@ -121,21 +135,18 @@ fn groups(text: &str, found: &Match) -> Result<Value> {
 
 fn first_match(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let text = args.text(0)?;
-    let found = compile_without_global(args, 2)?.find(text, 0)?;
-    found.map_or(Ok(Value::Null), |found| groups(text, &found))
+    let mut matches = compile_without_global(args, 2)?.matches(text, 0, true);
+    let found = matches.next();
+    found.map_or(Ok(Value::Null), |found| groups(text, &found?))
 }
 
 /// The rows of `regexp_matches`.
 pub fn all_matches(args: &[Value]) -> Result<impl Iterator<Item = Result<Value>> + use<>> {
     let (pattern, is_global) = compile(args, 2)?;
-    let (text, mut next) = (args.text(0)?.to_string(), Some(0));
-    Ok(std::iter::from_fn(move || {
-        let found = pattern.find(&text, next.take()?).transpose()?;
-        Some(found.and_then(|found| {
-            next = found.resume(&text).filter(|_| is_global);
-            groups(&text, &found)
-        }))
-    }))
+    let text: Rc<str> = args.text(0)?.into();
+    let matches = pattern.matches(Rc::clone(&text), 0, true);
+    let matches = matches.take(if is_global { usize::MAX } else { 1 });
+    Ok(matches.map(move |found| groups(&text, &found?)))
 }
 
 fn count(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
@@ -143,7 +154,7 @@ fn count(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let Some(from) = start(args, 2)? else {
         return Ok(Value::Int4(0));
     };
-    let mut matches = pattern.matches(args.text(0)?, from);
+    let mut matches = pattern.matches(args.text(0)?, from, false);
     matches
         .try_fold(0, |count, found| found.map(|_| count + 1))
         .map(Value::Int4)
@@ -155,8 +166,16 @@ fn nth_match(args: &[Value], flags_index: usize) -> Result<Option<Range<usize>>>
     let group = parameter(args, flags_index + 1, "subexpr", 0)?;
     let pattern = compile_without_global(args, flags_index)?;
     let text = args.text(0)?;
-    let found = from.and_then(|from| pattern.matches(text, from).nth(nth - 1));
-    Ok(found.transpose()?.and_then(|found| found.part(group)))
+    let Some(from) = from else {
+        return Ok(None);
+    };
+    for (number, found) in (1..).zip(pattern.matches(text, from, group > 0)) {
+        let found = found?;
+        if number == nth {
+            return Ok(found.part(group));
+        }
+    }
+    Ok(None)
 }
 
 fn substr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
@@ -182,7 +201,7 @@ fn instr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 fn replace(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (pattern, is_global) = compile(args, 3)?;
-    replaced(args, &pattern, 0, usize::from(!is_global))
+    replaced(args, pattern, 0, usize::from(!is_global))
 }
 
 fn replace_from(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
@@ -193,18 +212,23 @@ fn replace_from(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     };
     let (pattern, _) = compile(args, 5)?;
     match start(args, 3)? {
-        Some(from) => replaced(args, &pattern, from, nth),
+        Some(from) => replaced(args, pattern, from, nth),
         None => Ok(args[0].clone()),
     }
 }
 
 /// Replaces the `nth` match from byte `from` on; all of them if `nth` is 0.
-fn replaced(args: &[Value], pattern: &Pattern, from: usize, nth: usize) -> Result<Value> {
+fn replaced(args: &[Value], pattern: Rc<Pattern>, from: usize, nth: usize) -> Result<Value> {
     let (text, replacement) = (args.text(0)?, args.text(2)?);
     let (mut out, mut copied) = (String::new(), 0);
-    let matches = pattern.matches(text, from).skip(nth.saturating_sub(1));
-    for found in matches.take(if nth == 0 { usize::MAX } else { 1 }) {
+    let mut escaped = replacement.split('\\').skip(1);
+    let wants_groups = escaped.any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+    let matches = pattern.matches(text, from, wants_groups);
+    for (number, found) in (1..).zip(matches.take(if nth == 0 { usize::MAX } else { nth })) {
         let found = found?;
+        if number < nth {
+            continue;
+        }
         out.push_str(&text[copied..found.whole.start]);
         copied = found.whole.end;
         let mut chars = replacement.chars();
@@ -228,7 +252,7 @@ fn replaced(args: &[Value], pattern: &Pattern, from: usize, nth: usize) -> Resul
 pub fn split(args: &[Value]) -> Result<Vec<Value>> {
     let (text, pattern) = (args.text(0)?, compile_without_global(args, 2)?);
     let (mut parts, mut begin) = (Vec::new(), 0);
-    for found in pattern.matches(text, 0) {
+    for found in pattern.matches(text, 0, false) {
         let separator = found?.whole;
         if separator.start < text.len() && separator.end > begin {
             parts.push(Value::from(&text[begin..separator.start]));
@@ -286,5 +310,6 @@ fn like_escape_bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn similar(args: &[Value]) -> Result<String> {
     let (pattern, mode) = kernel_sql_types::letters::unmarked(args.text(0)?);
     let escape = args.get(1).and_then(Value::as_str).unwrap_or("\\");
-    Ok([mode.mark(), &similar_to_regex(pattern, escape)?].concat())
+    let regex = similar_to_regex(pattern, escape, released::are_in_force())?;
+    Ok([mode.mark(), &regex].concat())
 }

@@ -1,8 +1,9 @@
 //! Compiled patterns, and which of several possible matches they report.
 //!
-//! The `regex` crate prefers the first alternative that matches, as Perl does. PostgreSQL takes the
-//! longest match that starts leftmost, or the shortest if the first quantifier is lazy. So a second
-//! automaton finds the end of the match. Within the match, groups are assigned by Perl's rules.
+//! The `regex` crate prefers the first alternative that matches, as Perl does. That serves tests for
+//! a match, and [deterministic](super::deterministic) patterns. For the others it only finds where
+//! the leftmost match starts. As in PostgreSQL, the match is then the longest or the shortest from
+//! there, by the [preference](super::tree) of the whole pattern, and [`groups`] divides it.
 
 use std::cell::{OnceCell, RefCell};
 use std::num::NonZeroUsize;
@@ -11,21 +12,18 @@ use std::rc::Rc;
 
 use lru::LruCache;
 use regex::{CaptureLocations, Regex, RegexBuilder};
-use regex_automata::nfa::thompson::{self, pikevm};
-use regex_automata::{Anchored, Input, MatchKind};
 
-use super::syntax::{Options, Translated, invalid, translate};
-use kernel_base::error::{Error, Result};
+use super::automata::{Automata, Piece, Scanner, Work};
+use super::deterministic::is_deterministic;
+use super::syntax::{Options, Translated, too_complex, translate};
+use super::tree::{self, Node};
+use super::{groups, released};
+use kernel_base::error::Result;
 
-/// Memory one compiled expression may take, bytes.
-const COMPILED_BYTES_MAX: usize = 1 << 20;
-/// The same for an expression with Unicode classes, of which fewer are cached.
-const WIDE_BYTES_MAX: usize = 16 << 20;
-const WIDE_CACHED: NonZeroUsize = NonZeroUsize::new(8).expect("positive");
-/// A longer pattern is refused before it is translated.
-const PATTERN_BYTES_MAX: usize = 64 << 10;
 /// Compiled expressions cached per thread.
 const CACHED: NonZeroUsize = NonZeroUsize::new(64).expect("positive");
+/// The same for expressions with Unicode classes, which are larger.
+const WIDE_CACHED: NonZeroUsize = NonZeroUsize::new(8).expect("positive");
 
 type Cache = LruCache<(String, Options), Rc<Pattern>>;
 
@@ -37,51 +35,47 @@ thread_local! {
 /// Byte ranges of the whole match and of each group. A group that took no part has none.
 pub struct Match {
     pub whole: Range<usize>,
+    /// Empty unless the search asks for groups.
     pub groups: Vec<Option<Range<usize>>>,
 }
 
 pub struct Pattern {
     source: Translated,
+    /// The length of the pattern as it was written.
+    written_bytes: usize,
+    /// Matches by Perl's rules.
     first: Regex,
-    /// Finds the ends of all matches from one start. Built when positions are first asked for.
-    ends: OnceCell<(pikevm::PikeVM, RefCell<pikevm::Cache>)>,
-    /// Matches only up to the end of the text.
-    to_end: OnceCell<Regex>,
+    /// Built when positions are first asked for.
+    chooser: OnceCell<Chooser>,
+    released: released::Rules,
 }
 
-fn too_complex() -> Error {
-    invalid("regular expression is too complex")
+/// How a pattern chooses its match.
+enum Chooser {
+    /// `first` finds it, and has this room for its groups.
+    First(RefCell<CaptureLocations>),
+    Preferred {
+        root: Node,
+        /// Finds the start of a shortest match, which `first` would read far beyond.
+        lazy: Option<Regex>,
+        automata: RefCell<Automata>,
+    },
 }
 
-fn build(pattern: &str) -> Result<Regex> {
+/// `pattern` is `source`, or a variant of it.
+pub(super) fn build(pattern: &str, source: &Translated) -> Result<Regex> {
     let built = RegexBuilder::new(pattern)
-        .size_limit(if pattern.contains(r"\p") {
-            WIDE_BYTES_MAX
-        } else {
-            COMPILED_BYTES_MAX
-        })
+        .size_limit(source.bytes_max())
         .build();
-    built.map_err(|error| match error {
-        regex::Error::Syntax(reason) => invalid(
-            reason
-                .lines()
-                .last()
-                .unwrap_or_default()
-                .trim_start_matches("error: "),
-        ),
-        _ => too_complex(),
-    })
+    built.map_err(|_| too_complex())
 }
 
-fn group(locations: &CaptureLocations, number: usize) -> Option<Range<usize>> {
+pub(super) fn group(locations: &CaptureLocations, number: usize) -> Option<Range<usize>> {
     locations.get(number).map(|(start, end)| start..end)
 }
 
 impl Pattern {
     pub fn compile(pattern: &str, options: Options) -> Result<Rc<Pattern>> {
-        if pattern.len() > PATTERN_BYTES_MAX {
-            return Err(too_complex());
-        }
         let is_wide = options.is_unicode
             && ["[:", r"\w", r"\W"]
                 .iter()
@@ -90,12 +84,13 @@ impl Pattern {
         cache.with_borrow_mut(|cache| {
             let compiled = cache.try_get_or_insert((pattern.to_string(), options), || {
                 let source = translate(pattern, options)?;
-                let first = build(&source.pattern)?;
+                let first = build(&source.whole(), &source)?;
                 Ok(Rc::new(Pattern {
                     source,
+                    written_bytes: pattern.len(),
                     first,
-                    ends: OnceCell::new(),
-                    to_end: OnceCell::new(),
+                    chooser: OnceCell::new(),
+                    released: released::Rules::default(),
                 }))
             });
             compiled.cloned()
@@ -106,119 +101,138 @@ impl Pattern {
         self.first.is_match(text)
     }
 
-    /// Room for the groups of a match.
-    pub fn locations(&self) -> CaptureLocations {
-        self.first.capture_locations()
+    fn groups(&self) -> usize {
+        // The `regex` crate does not count the last groups if they stand under `{0}`.
+        if self.source.options.has_former_rules {
+            self.first.captures_len() - 1
+        } else {
+            self.source.groups
+        }
     }
 
-    /// The first match that starts at byte `from` or later.
-    pub fn find(&self, text: &str, from: usize) -> Result<Option<Match>> {
-        let mut locations = self.locations();
-        let Some(whole) = self.locate(text, from, &mut locations)? else {
-            return Ok(None);
+    fn chooser(&self) -> Result<&Chooser> {
+        if let Some(chooser) = self.chooser.get() {
+            return Ok(chooser);
+        }
+        let root = tree::parse(&self.source.tokens);
+        let chooser = if is_deterministic(&self.source, &root) {
+            Chooser::First(RefCell::new(self.first.capture_locations()))
+        } else {
+            let lazy = root.traits.prefers_shortest();
+            let lazy = lazy.then(|| build(&self.source.all_lazy(), &self.source));
+            Chooser::Preferred {
+                root,
+                lazy: lazy.transpose()?,
+                automata: RefCell::default(),
+            }
         };
-        let groups = (1..locations.len()).map(|number| group(&locations, number));
-        let groups = groups.collect();
-        Ok(Some(Match { whole, groups }))
+        Ok(self.chooser.get_or_init(|| chooser))
     }
 
-    /// [`Match::part`] 1 of the first match.
-    pub fn first_part(
-        &self,
-        text: &str,
-        locations: &mut CaptureLocations,
-    ) -> Result<Option<Range<usize>>> {
-        Ok(match self.locate(text, 0, locations)? {
-            Some(_) if locations.len() > 1 => group(locations, 1),
-            whole => whole,
-        })
-    }
-
-    /// Returns the first match from byte `from` on, and leaves its groups in `locations`.
+    /// Returns the first match from byte `from` on. `groups` is empty, or has a None for each group.
     fn locate(
         &self,
         text: &str,
         from: usize,
-        locations: &mut CaptureLocations,
+        groups: &mut [Option<Range<usize>>],
+        work: &mut Work,
     ) -> Result<Option<Range<usize>>> {
-        let Some(found) = self.first.captures_read_at(locations, text, from) else {
+        let (root, lazy, automata) = match self.chooser()? {
+            Chooser::First(_) if groups.is_empty() => {
+                return Ok(self.first.find_at(text, from).map(|found| found.range()));
+            }
+            Chooser::First(locations) => {
+                let locations = &mut locations.borrow_mut();
+                let found = self.first.captures_read_at(locations, text, from);
+                for (index, range) in groups.iter_mut().enumerate() {
+                    *range = group(locations, index + 1);
+                }
+                return Ok(found.map(|found| found.range()));
+            }
+            Chooser::Preferred {
+                root,
+                lazy,
+                automata,
+            } => (root, lazy, automata),
+        };
+        let Some(found) = lazy.as_ref().unwrap_or(&self.first).find_at(text, from) else {
             return Ok(None);
         };
-        let found = found.range();
-        let end = if found.end == text.len() && !self.source.prefers_shortest {
-            // No match can be longer.
-            found.end
-        } else {
-            self.preferred_end(text, found.start)?.unwrap_or(found.end)
+        let has_former_rules = self.source.options.has_former_rules;
+        let mut unlimited = Work::UNLIMITED;
+        let mut scanner = Scanner {
+            source: &self.source,
+            automata: &mut automata.borrow_mut(),
+            text,
+            work: if has_former_rules { &mut unlimited } else { work },
         };
-        if end != found.end {
-            let to_end = match self.to_end.get() {
-                Some(built) => built,
-                None => {
-                    let built = build(&format!(r"(?:{})\z", self.source.pattern))?;
-                    self.to_end.get_or_init(|| built)
-                }
-            };
-            let mut preferred = to_end.capture_locations();
-            let again = to_end.captures_read_at(&mut preferred, &text[..end], found.start);
-            if again.is_some() {
-                // Both expressions have the same groups.
-                *locations = preferred;
-            }
+        let mut whole = found.range();
+        let is_shortest = if has_former_rules {
+            released::prefers_shortest(root)
+        } else {
+            root.traits.prefers_shortest()
+        };
+        if is_shortest || whole.end < text.len() {
+            let piece = Piece::once(&root.span);
+            let end = scanner.end(&piece, whole.start..text.len(), is_shortest, |_| true)?;
+            whole.end = end.unwrap_or(whole.end);
         }
-        Ok(Some(found.start..end))
+        if groups.is_empty() {
+            return Ok(Some(whole));
+        }
+        if has_former_rules {
+            self.released
+                .assign(&self.source, &self.first, text, whole.clone(), groups)?;
+        } else {
+            groups::assign(&mut scanner, root, whole.clone(), groups)?;
+        }
+        Ok(Some(whole))
     }
 
-    fn preferred_end(&self, text: &str, start: usize) -> Result<Option<usize>> {
-        let (automaton, cache) = match self.ends.get() {
-            Some(built) => built,
-            None => {
-                let automaton = pikevm::PikeVM::builder()
-                    .configure(pikevm::Config::new().match_kind(MatchKind::All))
-                    .thompson(
-                        thompson::Config::new().which_captures(thompson::WhichCaptures::Implicit),
-                    )
-                    .build(&self.source.pattern)
-                    .map_err(|_| too_complex())?;
-                let cache = RefCell::new(automaton.create_cache());
-                self.ends.get_or_init(|| (automaton, cache))
-            }
-        };
-        let input = Input::new(text).range(start..).anchored(Anchored::Yes);
-        let found = automaton.find(
-            &mut cache.borrow_mut(),
-            input.earliest(self.source.prefers_shortest),
-        );
-        Ok(found.map(|found| found.end()))
+    /// [`Match::part`] 1 of the first match.
+    pub fn first_part(&self, text: &str) -> Result<Option<Range<usize>>> {
+        let mut work = Work::allowed(text.len(), self.written_bytes);
+        let mut few = [const { None }; 4];
+        let mut many = Vec::new();
+        let groups = few.get_mut(..self.groups()).unwrap_or_else(|| {
+            many.resize(self.groups(), None);
+            &mut many
+        });
+        let whole = self.locate(text, 0, groups, &mut work)?;
+        Ok(groups.first().cloned().unwrap_or(whole))
     }
 
     /// The matches from byte `from` on. They do not overlap.
-    pub fn matches<'a>(
-        &'a self,
-        text: &'a str,
+    pub fn matches<T: AsRef<str>>(
+        self: Rc<Self>,
+        text: T,
         from: usize,
-    ) -> impl Iterator<Item = Result<Match>> {
+        wants_groups: bool,
+    ) -> impl Iterator<Item = Result<Match>> + use<T> {
+        let mut work = Work::allowed(text.as_ref().len(), self.written_bytes);
         let mut next = Some(from);
         std::iter::from_fn(move || {
-            let found = self.find(text, next.take()?).transpose()?;
-            next = found.as_ref().ok().and_then(|found| found.resume(text));
-            Some(found)
+            let text = text.as_ref();
+            let mut groups = vec![None; if wants_groups { self.groups() } else { 0 }];
+            let whole = self.locate(text, next.take()?, &mut groups, &mut work);
+            Some(whole.transpose()?.map(|whole| {
+                next = resume(text, &whole);
+                Match { whole, groups }
+            }))
         })
     }
 }
 
-impl Match {
-    /// Where the search goes on. After an empty match that is one character further.
-    pub fn resume(&self, text: &str) -> Option<usize> {
-        match self.whole.is_empty() {
-            true => text[self.whole.end..]
-                .chars()
-                .next()
-                .map(|c| self.whole.end + c.len_utf8()),
-            false => Some(self.whole.end),
-        }
+/// Where the search goes on. After an empty match that is one character further.
+fn resume(text: &str, found: &Range<usize>) -> Option<usize> {
+    if !found.is_empty() {
+        return Some(found.end);
     }
+    let skipped = text[found.end..].chars().next()?;
+    Some(found.end + skipped.len_utf8())
+}
 
+impl Match {
     /// Group `number`, from 1. 0 is the whole match, and so is 1 in a pattern without groups.
     pub fn part(&self, number: usize) -> Option<Range<usize>> {
         match number {

@@ -1,14 +1,22 @@
-//! Translates PostgreSQL's advanced regular expressions, and SIMILAR TO patterns, into the syntax
-//! of the `regex` crate.
+//! Translates PostgreSQL's advanced regular expressions into the syntax of the `regex` crate.
 //!
 //! Character classes and case folding cover ASCII only, unless the options ask for Unicode. Back
 //! references and look-around cannot be matched in linear time, and are refused with 0A000.
 
 use std::fmt::Write;
+use std::ops::Range;
 
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::letters;
 
+/// A longer pattern is refused before it is translated.
+const PATTERN_BYTES_MAX: usize = 64 << 10;
+/// Memory one compiled expression may take, bytes.
+const COMPILED_BYTES_MAX: usize = 1 << 20;
+/// The same for an expression with Unicode classes.
+const WIDE_BYTES_MAX: usize = 16 << 20;
+/// Bounds the recursion over groups.
+const DEPTH_MAX: usize = 250;
 /// PostgreSQL's bound for `{m,n}`.
 const REPETITIONS_MAX: u32 = 255;
 /// Bounds the letters whose other case one pattern looks up.
@@ -22,12 +30,14 @@ pub struct Options {
     pub ignore_case: bool,
     /// Letters beyond ASCII have a case and a class.
     pub is_unicode: bool,
+    /// The rules of [`super::released`] apply.
+    pub has_former_rules: bool,
     /// `.` and negated classes do not match a newline.
     newline_stops: bool,
     /// `^` and `$` match at newlines too.
     newline_anchors: bool,
     /// White space and comments in the pattern are ignored.
-    expanded: bool,
+    pub expanded: bool,
     literal: bool,
 }
 
@@ -47,16 +57,124 @@ impl Options {
         }
         Ok(true)
     }
+
+    /// Whether `c` is white space that a pattern ignores.
+    fn ignores(self, c: char) -> bool {
+        let is_other_space = || match c {
+            '\u{85}' | '\u{a0}' | '\u{2007}' | '\u{202f}' => false,
+            _ => c.is_whitespace() && (c.is_ascii() || self.is_unicode),
+        };
+        self.expanded && (c.is_ascii_whitespace() || !self.has_former_rules && is_other_space())
+    }
+
+    /// `rest` without the white space and the comments at its start.
+    fn skip_ignored(self, mut rest: &str) -> &str {
+        loop {
+            rest = rest.trim_start_matches(|c| self.ignores(c));
+            if !(self.expanded && rest.starts_with('#')) {
+                return rest;
+            }
+            rest = rest.split_once('\n').map_or("", |(_, rest)| rest);
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Preference {
+    Longest,
+    Shortest,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Quantifier {
+    pub min: u32,
+    pub max: Option<u32>,
+    /// `{m}` has none.
+    pub preference: Option<Preference>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum TokenKind {
+    /// Matches one character.
+    Class,
+    /// Matches a position.
+    Constraint,
+    Open { captures: bool },
+    Close,
+    Bar,
+    Quantifier(Quantifier),
+}
+
+pub struct Token {
+    pub kind: TokenKind,
+    /// Its end in the translated pattern, where the next token begins.
+    pub end: usize,
 }
 
 /// A pattern for the `regex` crate.
 pub struct Translated {
-    pub pattern: String,
-    /// PostgreSQL takes the shortest match if the first quantifier is lazy, else the longest.
-    pub prefers_shortest: bool,
+    /// Its classes are those of ASCII, and are widened as parts are taken from it.
+    narrow: String,
+    /// With the embedded options.
+    pub options: Options,
+    bytes_max: usize,
+    pub tokens: Vec<Token>,
+    /// The number of capturing groups.
+    pub groups: usize,
 }
 
-pub fn invalid(reason: &str) -> Error {
+impl Translated {
+    pub fn whole(&self) -> String {
+        self.part(0..self.narrow.len())
+    }
+
+    /// `span` must begin and end between tokens.
+    pub fn part(&self, span: Range<usize>) -> String {
+        self.widened(&self.narrow[span])
+    }
+
+    /// The whole pattern, with every quantifier lazy. It matches the same texts.
+    pub fn all_lazy(&self) -> String {
+        let mut lazy = String::new();
+        let mut copied = 0;
+        for token in self.quantifiers(Preference::Longest) {
+            lazy.extend([&self.narrow[copied..token.end], "?"]);
+            copied = token.end;
+        }
+        self.widened(&(lazy + &self.narrow[copied..]))
+    }
+
+    pub fn has_lazy_quantifier(&self) -> bool {
+        self.quantifiers(Preference::Shortest).next().is_some()
+    }
+
+    /// The memory that it may take when it is compiled.
+    pub fn bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+
+    fn quantifiers(&self, preference: Preference) -> impl Iterator<Item = &Token> {
+        self.tokens.iter().filter(move |token| match token.kind {
+            TokenKind::Quantifier(quantifier) => quantifier.preference == Some(preference),
+            _ => false,
+        })
+    }
+
+    fn widened(&self, narrow: &str) -> String {
+        if self.options.is_unicode {
+            super::unicode::widen(narrow)
+        } else {
+            narrow.to_owned()
+        }
+    }
+}
+
+pub fn too_complex() -> Error {
+    Error::unsupported("a regular expression of this size")
+        .hint("Split the pattern, or lower the counts of its repetitions.")
+}
+
+fn invalid(reason: &str) -> Error {
     Error::new(
         sqlstate::INVALID_REGULAR_EXPRESSION,
         format!("invalid regular expression: {reason}"),
@@ -64,28 +182,41 @@ pub fn invalid(reason: &str) -> Error {
 }
 
 pub fn translate(pattern: &str, options: Options) -> Result<Translated> {
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return Err(too_complex());
+    }
     let mut translator = Translator {
         rest: pattern,
         options,
         out: String::new(),
+        tokens: Vec::new(),
         folded: 0,
-        preference: Preference::default(),
-        outer: Vec::new(),
+        depth: 0,
+        groups: 0,
     };
     translator.prefixes()?;
-    let mut follows_atom = false;
-    while let Some(c) = translator.next() {
-        follows_atom = translator.token(c, follows_atom)?;
-    }
-    if options.is_unicode {
-        if translator.folded >= FOLDED_MAX || translator.out.matches("[:").count() > CLASSES_MAX {
-            return Err(invalid("regular expression is too complex"));
+    while let Some(c) = translator.next_significant() {
+        if let Some(kind) = translator.token(c)? {
+            let end = translator.out.len();
+            translator.tokens.push(Token { kind, end });
         }
-        translator.out = super::unicode::widen(&translator.out);
     }
+    if translator.depth > 0 {
+        return Err(invalid("parentheses () not balanced"));
+    }
+    let narrow = translator.out;
+    let is_unicode = options.is_unicode;
+    if is_unicode && (translator.folded >= FOLDED_MAX || narrow.matches("[:").count() > CLASSES_MAX)
+    {
+        return Err(too_complex());
+    }
+    let is_wide = is_unicode && super::unicode::widen(&narrow).contains(r"\p");
     Ok(Translated {
-        pattern: translator.out,
-        prefers_shortest: translator.preference.is_lazy() == Some(true),
+        narrow,
+        options: translator.options,
+        bytes_max: if is_wide { WIDE_BYTES_MAX } else { COMPILED_BYTES_MAX },
+        tokens: translator.tokens,
+        groups: translator.groups,
     })
 }
 
@@ -93,25 +224,11 @@ struct Translator<'a> {
     rest: &'a str,
     options: Options,
     out: String,
+    tokens: Vec<Token>,
     folded: usize,
-    /// Of the innermost open group, and of the groups around it.
-    preference: Preference,
-    outer: Vec<Preference>,
-}
-
-/// Whether a group is lazy, by the rules in "Regular Expression Matching Rules" of PostgreSQL's
-/// manual: as its first atom that has a preference, but greedy if it has alternatives.
-#[derive(Clone, Copy, Default)]
-struct Preference {
-    earlier_atoms: Option<bool>,
-    /// A quantifier can still change this.
-    last_atom: Option<bool>,
-}
-
-impl Preference {
-    fn is_lazy(self) -> Option<bool> {
-        self.earlier_atoms.or(self.last_atom)
-    }
+    /// The number of open parentheses.
+    depth: usize,
+    groups: usize,
 }
 
 /// What an escape inside or outside of brackets stands for.
@@ -128,6 +245,13 @@ impl Translator<'_> {
         c
     }
 
+    fn next_significant(&mut self) -> Option<char> {
+        if !self.options.literal {
+            self.rest = self.options.skip_ignored(self.rest);
+        }
+        self.next()
+    }
+
     fn eat(&mut self, prefix: &str) -> bool {
         let after = self.rest.strip_prefix(prefix);
         self.rest = after.unwrap_or(self.rest);
@@ -136,6 +260,11 @@ impl Translator<'_> {
 
     /// The directors `***=` and `***:`, and embedded options.
     fn prefixes(&mut self) -> Result<()> {
+        let flags = self.options;
+        let has_syntax = flags.expanded || flags.newline_stops || flags.newline_anchors;
+        if flags.literal && has_syntax && !flags.has_former_rules {
+            return Err(invalid("invalid argument to regex function"));
+        }
         self.options.literal = self.options.literal || self.eat("***=");
         if self.options.literal {
             return Ok(());
@@ -156,76 +285,54 @@ impl Translator<'_> {
         Ok(())
     }
 
-    /// Translates what begins with `c`. Returns whether a quantifier may follow it.
-    fn token(&mut self, c: char, follows_atom: bool) -> Result<bool> {
+    /// Translates what begins with `c`. None for a comment.
+    fn token(&mut self, c: char) -> Result<Option<TokenKind>> {
+        use TokenKind::{Bar, Class, Close, Constraint};
         let Options {
             newline_stops,
             newline_anchors,
-            expanded,
             literal,
             ..
         } = self.options;
-        if !matches!(c, '*' | '+' | '?' | '{') {
-            self.preference = Preference {
-                earlier_atoms: self.preference.is_lazy(),
-                last_atom: None,
-            };
-        }
-        let (text, is_atom) = match c {
-            _ if literal => return Ok(self.literal(c)),
-            '#' if expanded => {
-                self.rest = self.rest.split_once('\n').map_or("", |(_, rest)| rest);
-                ("", follows_atom)
-            }
-            _ if expanded && c.is_ascii_whitespace() => ("", follows_atom),
-            '*' | '+' | '?' => return self.quantifier(c, follows_atom),
-            '{' if self.rest.starts_with(|c: char| c.is_ascii_digit()) => {
-                return self.quantifier(c, follows_atom);
-            }
+        let (text, kind) = match c {
+            _ if literal => return Ok(Some(self.literal(c))),
+            '*' | '+' | '?' => return self.quantifier(c).map(Some),
+            '{' if self.is_at_count() => return self.quantifier(c).map(Some),
             '(' if self.eat("?#") => {
                 self.rest = self.rest.split_once(')').map_or("", |(_, rest)| rest);
-                ("", follows_atom)
+                return Ok(None);
             }
-            '(' => (self.group()?, false),
+            '(' => return self.group().map(Some),
             ')' => {
-                let outer = self
-                    .outer
-                    .pop()
-                    .ok_or_else(|| invalid("parentheses () not balanced"))?;
-                self.preference = Preference {
-                    last_atom: self.preference.is_lazy(),
-                    ..outer
-                };
-                (")", true)
+                let outer = self.depth.checked_sub(1);
+                self.depth = outer.ok_or_else(|| invalid("parentheses () not balanced"))?;
+                (")", Close)
             }
-            '|' => {
-                self.preference.earlier_atoms = Some(false);
-                ("|", false)
-            }
-            '.' => (if newline_stops { "." } else { "(?s:.)" }, true),
-            '^' => (if newline_anchors { "(?m:^)" } else { "^" }, false),
-            '$' => (if newline_anchors { "(?m:$)" } else { "$" }, false),
-            '[' if self.eat("[:<:]]") => (r"(?-u:\b{start})", false),
-            '[' if self.eat("[:>:]]") => (r"(?-u:\b{end})", false),
-            '[' => return self.brackets().map(|()| true),
+            '|' => ("|", Bar),
+            '.' => (if newline_stops { "." } else { "(?s:.)" }, Class),
+            '^' => (if newline_anchors { "(?m:^)" } else { "^" }, Constraint),
+            '$' => (if newline_anchors { "(?m:$)" } else { "$" }, Constraint),
+            '[' if self.eat("[:<:]]") => (r"(?-u:\b{start})", Constraint),
+            '[' if self.eat("[:>:]]") => (r"(?-u:\b{end})", Constraint),
+            '[' => return self.brackets().map(|()| Some(Class)),
             '\\' => match self.constraint() {
-                Some(constraint) => (constraint, false),
+                Some(constraint) => (constraint, Constraint),
                 None => match self.escape()? {
-                    Escape::Char(c) => return Ok(self.literal(c)),
-                    Escape::Class(class) => (class, true),
+                    Escape::Char(c) => return Ok(Some(self.literal(c))),
+                    Escape::Class(class) => (class, Class),
                 },
             },
-            _ => return Ok(self.literal(c)),
+            _ => return Ok(Some(self.literal(c))),
         };
         self.out.push_str(text);
-        Ok(is_atom)
+        Ok(Some(kind))
     }
 
-    fn literal(&mut self, c: char) -> bool {
+    fn literal(&mut self, c: char) -> TokenKind {
         self.out.push('[');
         self.range(c, c);
         self.out.push(']');
-        true
+        TokenKind::Class
     }
 
     /// Appends a range to an open class, in both cases if case is ignored.
@@ -258,44 +365,80 @@ impl Translator<'_> {
         }
     }
 
-    fn group(&mut self) -> Result<&'static str> {
+    fn group(&mut self) -> Result<TokenKind> {
         if ["?=", "?!", "?<=", "?<!"]
             .iter()
             .any(|start| self.rest.starts_with(start))
         {
             return Err(Error::unsupported("look-around in a regular expression"));
         }
-        self.outer.push(std::mem::take(&mut self.preference));
-        Ok(if self.eat("?:") { "(?:" } else { "(" })
+        self.depth += 1;
+        if self.depth > DEPTH_MAX {
+            return Err(too_complex());
+        }
+        let captures = !self.eat("?:");
+        self.groups += usize::from(captures);
+        self.out.push_str(if captures { "(" } else { "(?:" });
+        Ok(TokenKind::Open { captures })
     }
 
-    fn quantifier(&mut self, c: char, follows_atom: bool) -> Result<bool> {
-        if !follows_atom {
+    /// Without a count, `{` is an ordinary character.
+    fn is_at_count(&self) -> bool {
+        let rest = if self.options.has_former_rules {
+            self.rest
+        } else {
+            self.options.skip_ignored(self.rest)
+        };
+        rest.starts_with(|c: char| c.is_ascii_digit())
+    }
+
+    fn quantifier(&mut self, c: char) -> Result<TokenKind> {
+        let operand = self.tokens.last().map(|token| token.kind);
+        if !matches!(operand, Some(TokenKind::Class | TokenKind::Close)) {
             return Err(invalid("quantifier operand invalid"));
         }
-        self.out.push(c);
-        let mut is_fixed = false;
-        if c == '{' {
-            let (bounds, rest) = self
-                .rest
-                .split_once('}')
-                .ok_or_else(|| invalid("braces {} not balanced"))?;
-            let is_count =
-                |n: &str| n.is_empty() || n.parse().is_ok_and(|n: u32| n <= REPETITIONS_MAX);
-            if !bounds.split(',').all(is_count) {
-                return Err(invalid("invalid repetition count(s)"));
-            }
-            self.out.extend([bounds, "}"]);
-            (self.rest, is_fixed) = (rest, !bounds.contains(','));
-        }
+        let (min, max, is_range) = match c {
+            '*' => (0, None, true),
+            '+' => (1, None, true),
+            '?' => (0, Some(1), true),
+            _ => self.bounds()?,
+        };
         let is_lazy = self.eat("?");
-        if is_lazy {
-            self.out.push('?');
+        let shown_max = max.map(|max| max.to_string()).unwrap_or_default();
+        let shown_lazy = if is_lazy { "?" } else { "" };
+        // Writing to a String cannot fail.
+        let _ = write!(self.out, "{{{min},{shown_max}}}{shown_lazy}");
+        let preference = is_range.then_some(if is_lazy {
+            Preference::Shortest
+        } else {
+            Preference::Longest
+        });
+        Ok(TokenKind::Quantifier(Quantifier {
+            min,
+            max,
+            preference,
+        }))
+    }
+
+    /// Reads the rest of `{m}`, `{m,}` or `{m,n}`. Also returns whether it has a comma.
+    fn bounds(&mut self) -> Result<(u32, Option<u32>, bool)> {
+        let mut bounds = String::new();
+        loop {
+            match self.next_significant() {
+                Some('}') => break,
+                Some(c) => bounds.push(c),
+                None => return Err(invalid("braces {} not balanced")),
+            }
         }
-        if !is_fixed {
-            self.preference.last_atom = Some(is_lazy);
-        }
-        Ok(false)
+        let count = |digits: &str, least: u32| {
+            let count = digits.parse().ok().filter(|_| !digits.starts_with('+'));
+            let count = count.filter(|count| (least..=REPETITIONS_MAX).contains(count));
+            count.ok_or_else(|| invalid("invalid repetition count(s)"))
+        };
+        let (low, high) = bounds.split_once(',').unwrap_or((&bounds, &bounds));
+        let min = count(low, 0)?;
+        let max = (!high.is_empty()).then(|| count(high, min)).transpose()?;
+        Ok((min, max, bounds.contains(',')))
     }
 
     /// An escape that matches a position.
@@ -422,47 +565,4 @@ impl Translator<'_> {
             None => Err(invalid("brackets [] not balanced")),
         }
     }
-}
-
-/// The regular expression for a SIMILAR TO pattern (`similar_to_escape`). The part between two
-/// escaped double quotes becomes the only capturing group.
-pub fn similar_to_regex(pattern: &str, escape: &str) -> Result<String> {
-    let mut escapes = escape.chars();
-    let (escape, None) = (escapes.next(), escapes.next()) else {
-        return Err(
-            Error::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid escape string")
-                .hint("Escape string must be empty or one character."),
-        );
-    };
-    let mut out = String::from("^(?:");
-    let (mut quotes, mut in_class) = (0, false);
-    let mut chars = pattern.chars();
-    while let Some(c) = chars.next() {
-        match c {
-            _ if Some(c) == escape => match chars.next() {
-                Some('"') if !in_class => {
-                    let message = "SQL regular expression may not contain more than two escape-double-quote separators";
-                    let separator = ["){1,1}?(", "){1,1}(?:"].get(quotes);
-                    out.push_str(separator.ok_or_else(|| {
-                        Error::new(sqlstate::INVALID_USE_OF_ESCAPE_CHARACTER, message)
-                    })?);
-                    quotes += 1;
-                }
-                Some(escaped) => out.extend(['\\', escaped]),
-                None => {}
-            },
-            '\\' => out.push_str("\\\\"),
-            '[' | ']' => {
-                in_class = c == '[';
-                out.push(c);
-            }
-            _ if in_class => out.push(c),
-            '%' => out.push_str(".*"),
-            '_' => out.push('.'),
-            '(' => out.push_str("(?:"),
-            '.' | '^' | '$' => out.extend(['\\', c]),
-            _ => out.push(c),
-        }
-    }
-    Ok(out + ")$")
 }
