@@ -5,6 +5,7 @@
 //! floats, and updates of many keys at once.
 
 mod expr;
+mod regex;
 mod text_search;
 
 use expr::{Column, Scope, Type};
