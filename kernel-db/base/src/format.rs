@@ -40,6 +40,8 @@ pub enum Format {
     LogPositions,
     /// `Meta::column_acls` in the catalogue, and the starts of those privileges.
     ColumnPrivileges,
+    /// `IndexBuild::has_posix_groups`, and the entries of such an index.
+    PosixGroups,
 }
 
 impl Format {
@@ -58,6 +60,7 @@ impl Format {
             Self::BrinIndexes => 16,
             Self::LogPositions => 16,
             Self::ColumnPrivileges => 16,
+            Self::PosixGroups => 16,
         }
     }
 

@@ -30,7 +30,7 @@ fn store(db: &mut Database, name: &str, from: &str, to: &str) {
     });
 }
 
-fn problems(db: &mut Database) -> Vec<(ProblemKind, String)> {
+pub fn problems(db: &mut Database) -> Vec<(ProblemKind, String)> {
     let mut found = Vec::new();
     for table in verify::tables(&db.catalog) {
         let mut env = db.env();

@@ -16,6 +16,7 @@ mod lookups;
 mod origins;
 mod plans;
 mod procedures;
+mod rematched;
 mod routes;
 mod scripts;
 mod user_types;

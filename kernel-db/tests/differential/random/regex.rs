@@ -27,7 +27,11 @@ fn check(seeds: usize) {
     let seeds = std::env::var("REGEX_SEEDS").map_or(seeds, |count| count.parse().unwrap());
     let mut pair = Pair::new(Kernel::with_batches());
     pair.reset();
-    pair.run("setup", "CREATE TABLE texts (id int PRIMARY KEY, t text)", None);
+    pair.run(
+        "setup",
+        "CREATE TABLE texts (id int PRIMARY KEY, t text)",
+        None,
+    );
     let mut refused = 0;
     for seed in 0..seeds {
         let script = grammar.script(seed as u64).replace('¶', "\n");

@@ -56,6 +56,9 @@ impl Flag {
     /// It has an expression that a stored definition may have typed otherwise: a regular expression
     /// on `char(n)`, or an IN, NULLIF or CASE over mixed types. Only [`super::upgrade`] reads it.
     pub const RETYPED: Self = Self(16);
+    /// It has a regular expression for which stored data may hold another result. Only
+    /// [`super::upgrade`] reads it.
+    pub const REMATCHED: Self = Self(64);
     /// It may describe objects: it reads a relation of the catalogue, or calls one of its functions.
     pub const DESCRIBES: Self = Self(128);
 

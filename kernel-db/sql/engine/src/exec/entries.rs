@@ -44,7 +44,7 @@ impl Entry {
             return Ok(Vec::from_iter(Self::of(rules, index, row, ctx)?));
         };
         let (table, frame, mut all) = (&rules.table, Frame::new(&[]).with_row(row), Vec::new());
-        let _style = index.enter_output_style();
+        let _rules = index.enter_build_rules();
         if let Some(predicate) = &computed.predicate
             && truth(predicate, &frame, ctx)? != Some(true)
         {
@@ -118,7 +118,7 @@ impl Entry {
                 .for_each(|c| append(&row[c.column], c.desc)),
             Some(computed) => {
                 let frame = Frame::new(&[]).with_row(row);
-                let _style = index.enter_output_style();
+                let _rules = index.enter_build_rules();
                 if let Some(predicate) = &computed.predicate
                     && truth(predicate, &frame, ctx)? != Some(true)
                 {

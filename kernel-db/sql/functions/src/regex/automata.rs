@@ -40,8 +40,9 @@ impl Work {
 
     fn spend(&mut self, amount: usize) -> Result<()> {
         self.0 = self.0.checked_sub(amount).ok_or_else(|| {
-            Error::unsupported("a regular expression that reads its text this often")
-                .hint("Bound the repetitions that can run far ahead, such as .*, or split the text.")
+            Error::unsupported("a regular expression that reads its text this often").hint(
+                "Bound the repetitions that can run far ahead, such as .*, or split the text.",
+            )
         })?;
         Ok(())
     }

@@ -84,15 +84,20 @@ fn boundary(
         return Ok(lowest);
     }
     let mut chosen = None;
-    scanner.scan(right, Direction::Backward, lowest..range.end, &mut |start| {
-        if ends.contains(start) {
-            chosen = Some(start);
-            if !is_shortest {
-                return ControlFlow::Break(());
+    scanner.scan(
+        right,
+        Direction::Backward,
+        lowest..range.end,
+        &mut |start| {
+            if ends.contains(start) {
+                chosen = Some(start);
+                if !is_shortest {
+                    return ControlFlow::Break(());
+                }
             }
-        }
-        ControlFlow::Continue(())
-    })?;
+            ControlFlow::Continue(())
+        },
+    )?;
     chosen.ok_or_else(no_division)
 }
 

@@ -164,7 +164,11 @@ impl Pattern {
             source: &self.source,
             automata: &mut automata.borrow_mut(),
             text,
-            work: if has_former_rules { &mut unlimited } else { work },
+            work: if has_former_rules {
+                &mut unlimited
+            } else {
+                work
+            },
         };
         let mut whole = found.range();
         let is_shortest = if has_former_rules {

@@ -11,8 +11,8 @@ use std::ops::Range;
 use regex::Regex;
 
 use super::deterministic::is_deterministic;
-use super::pattern::{build, group};
 use super::options;
+use super::pattern::{build, group};
 use super::syntax::{Preference, Translated, translate};
 use super::tree::{self, Kind, Node};
 use kernel_base::error::Result;

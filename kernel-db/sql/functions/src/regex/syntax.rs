@@ -99,7 +99,9 @@ pub enum TokenKind {
     Class,
     /// Matches a position.
     Constraint,
-    Open { captures: bool },
+    Open {
+        captures: bool,
+    },
     Close,
     Bar,
     Quantifier(Quantifier),
@@ -214,7 +216,11 @@ pub fn translate(pattern: &str, options: Options) -> Result<Translated> {
     Ok(Translated {
         narrow,
         options: translator.options,
-        bytes_max: if is_wide { WIDE_BYTES_MAX } else { COMPILED_BYTES_MAX },
+        bytes_max: if is_wide {
+            WIDE_BYTES_MAX
+        } else {
+            COMPILED_BYTES_MAX
+        },
         tokens: translator.tokens,
         groups: translator.groups,
     })

@@ -189,7 +189,17 @@ impl Parser<'_> {
 }
 
 fn is_once(node: &Node) -> bool {
-    matches!(node.kind, Kind::Repeat(_, Quantifier { min: 1, max: Some(1), .. }))
+    matches!(
+        node.kind,
+        Kind::Repeat(
+            _,
+            Quantifier {
+                min: 1,
+                max: Some(1),
+                ..
+            }
+        )
+    )
 }
 
 fn combined(first: Traits, nodes: &[Node]) -> Traits {

@@ -35,6 +35,7 @@ const DERIVED: [&str; 21] = [
     "rolled_back",
     "has_current_types",
     "has_default_style",
+    "has_posix_groups",
     "has_terms",
 ];
 

@@ -69,11 +69,11 @@ pub(super) fn problems(catalog: &Arc<Catalog>, object: &Object) -> Result<Vec<Pr
 
 fn is_outdated(catalog: &Arc<Catalog>, table: &Table, index: &Index) -> bool {
     let keys = index.columns.iter().flat_map(|key| &key.expression);
-    let is_retyped = |text: &String| {
+    let is_affected = |text: &String| {
         let bind = || bind::bind_definition(catalog, table, text, None, "");
-        index.has_other_types(&Dependencies::record(catalog, bind).1)
+        index.is_outdated(&Dependencies::record(catalog, bind).1)
     };
-    keys.chain(&index.predicate).any(is_retyped)
+    keys.chain(&index.predicate).any(is_affected)
 }
 
 /// The indexes and generated columns that could not be created today.

@@ -11,11 +11,12 @@
 //! (`definitions`). A view, a domain or a function is listed like a table if it has such a one.
 //!
 //! Not verified: foreign keys that are NOT VALID, indexes that are still being built, and CHECK
-//! constraints.
+//! constraints, except those whose results an upgrade has changed (`outdated`).
 
 mod definitions;
 mod entries;
 mod modifiers;
+mod outdated;
 mod report;
 mod rows;
 
@@ -143,6 +144,7 @@ pub fn step(
     let mut check = Check {
         rules: &rules,
         links: &links,
+        suspects: outdated::Suspects::of(&catalog, &rules),
         report: &mut report,
         terms: entries::Terms::default(),
         ctx: &mut ExecCtx::new(store, env, &catalog, None),
@@ -155,6 +157,7 @@ pub fn step(
 struct Check<'a, 'c> {
     rules: &'a RowRules,
     links: &'a [Arc<Link>],
+    suspects: outdated::Suspects<'a>,
     report: &'a mut Report,
     terms: entries::Terms,
     ctx: &'a mut ExecCtx<'c>,

@@ -39,6 +39,9 @@ impl Check<'_, '_> {
             for problem in modifiers::problems(self.ctx.catalog(), &self.rules.table, row) {
                 self.add(problem, row);
             }
+            for problem in self.suspects.problems(row, self.ctx)? {
+                self.add(problem, row);
+            }
         }
         for index in self.indexes() {
             for some in rows.chunks(if index.is_inverted() {

@@ -42,6 +42,8 @@ pub enum ProblemKind {
     NotImmutable,
     /// An earlier release has computed the index's expressions otherwise.
     OutdatedIndex,
+    /// An earlier release has computed a generated column or a CHECK otherwise for the row.
+    OutdatedValue,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -171,6 +171,7 @@ fn problem_text(problem: &Problem) -> String {
         ProblemKind::MissingEntry | ProblemKind::StrayEntry => "index",
         ProblemKind::DamagedRow => "primary key",
         ProblemKind::ForbiddenValue => "column",
+        ProblemKind::OutdatedValue => "the result of",
         ProblemKind::UnfixedConstant | ProblemKind::NotImmutable | ProblemKind::OutdatedIndex => {
             "the definition of"
         }

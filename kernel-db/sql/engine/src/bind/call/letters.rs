@@ -1,7 +1,9 @@
 //! Chooses how a call treats letters: by the database's locale, the collation and `citext`.
 
 use crate::bind::{Binder, Typed};
+use crate::catalog::Flag;
 use crate::functions::regex::letters::{folds_citext, takes_regex};
+use crate::functions::regex::released;
 use crate::functions::resolve_function;
 use crate::plan::Expr;
 use crate::{Category, DataType, Value};
@@ -98,7 +100,24 @@ impl Binder<'_> {
                 mode = Mode::Citext;
             }
             *pattern = Typed::new(self.marked(pattern.clone(), mode)?, DataType::Text);
+            note_rematched(name, declared, &args);
+        } else if name == "similar_to_escape" {
+            Flag::REMATCHED.note();
         }
         Ok(args)
+    }
+}
+
+fn note_rematched(name: &str, declared: &[DataType], args: &[Typed]) {
+    let mut texts = Vec::new();
+    for (arg, of) in args.iter().zip(declared).skip(1) {
+        match (&arg.expr, of) {
+            (Expr::Const(value), DataType::Text) => texts.push(value.as_str()),
+            (_, DataType::Text) => texts.push(None),
+            _ => {}
+        }
+    }
+    if released::may_differ(name, &texts) {
+        Flag::REMATCHED.note();
     }
 }

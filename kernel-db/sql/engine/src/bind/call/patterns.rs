@@ -144,6 +144,9 @@ impl Binder<'_> {
         if !PATTERN_OPERATORS.contains(&symbol) {
             return self.apply_each(text, symbol, patterns, all);
         }
+        if !symbol.contains("~~") {
+            crate::catalog::Flag::REMATCHED.note();
+        }
         let text = self.expr(text)?;
         let patterns = match unnested(patterns) {
             ast::Expr::Subquery(query) => self.array_subquery(query)?,

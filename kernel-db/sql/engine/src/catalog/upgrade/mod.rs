@@ -10,6 +10,7 @@
 //! | [`IndexBuild`] | [`Index::is_written`] and [`Index::is_read`] |
 //! | [`Stripes`] | where a sequence without a row starts |
 //! | [`Flag::RETYPED`](super::Flag::RETYPED) | whether a stored definition keeps its declared types |
+//! | [`Flag::REMATCHED`](super::Flag::REMATCHED) | whether stored results of a regular expression are current |
 //!
 //! Left out: literals that were stored unfixed. Some have no value without a session, so
 //! `bind/constants.rs` reads them.
@@ -23,12 +24,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{Dependencies, Index, IndexMethod};
 use crate::bind::Printing;
+use kernel_base::format::Format;
+use kernel_sql_functions::regex::released;
 pub use release_26a52e5f::{has_retyped_columns, keeps_type, returns_as};
 pub use release_46ffae7::Stripes;
 pub(super) use release_46ffae7::convert_maps;
 pub(crate) use release_e5c75c87::is_added_by_upgrade;
 pub(super) use release_e5c75c87::is_irreversible;
-pub use release_e5c75c87::keep_released_locale;
+pub use release_e5c75c87::{has_rematched_pattern, keep_released_locale};
 pub(crate) use release_ee1f47e2::unnamed_output;
 pub(super) use release_ee1f47e2::{is_cluster_local, is_cluster_local_schema, opt_outs};
 
@@ -46,6 +49,9 @@ pub struct IndexBuild {
     /// Its expressions have today's types. Release 26a52e5f gave some of them others.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     has_current_types: bool,
+    /// Its regular expressions have PostgreSQL's groups. Release e5c75c87 chose Perl's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_posix_groups: bool,
 }
 
 impl IndexBuild {
@@ -55,6 +61,7 @@ impl IndexBuild {
             has_terms: index.method == IndexMethod::Gin,
             has_default_style: !index.is_plain(),
             has_current_types: !index.is_plain(),
+            has_posix_groups: !index.is_plain() && Format::PosixGroups.is_active(),
         }
     }
 }
@@ -75,12 +82,20 @@ impl Index {
     /// come from binding those.
     pub(crate) fn is_read(&self, read: &Dependencies, printing: &Printing) -> bool {
         let has_other_style = printing.intervals && !self.build.has_default_style;
-        self.is_written() && !has_other_style && !self.has_other_types(read)
+        self.is_written() && !has_other_style && !self.is_outdated(read)
     }
 
-    /// Applies the output settings under which its entries are computed.
+    /// True if an earlier release may have computed other entries. `read` comes from binding its
+    /// expressions.
+    pub fn is_outdated(&self, read: &Dependencies) -> bool {
+        self.has_other_types(read) || has_rematched_pattern(read) && !self.build.has_posix_groups
+    }
+
+    /// Applies the output settings and the rules of matching under which its entries are computed.
     #[inline]
-    pub(crate) fn enter_output_style(&self) -> Option<crate::time::style::Scope> {
-        crate::time::style::enter_default_output(self.build.has_default_style)
+    pub(crate) fn enter_build_rules(&self) -> impl Sized {
+        let style = crate::time::style::enter_default_output(self.build.has_default_style);
+        let matching = (!self.build.has_posix_groups).then(released::Scope::enter);
+        (style, matching)
     }
 }

@@ -30,7 +30,7 @@ pub fn returns_as(found: DataType, declared: DataType, read: &Dependencies) -> b
 impl Index {
     /// True if its entries may have other values than its expressions give today. `read` comes from
     /// binding those.
-    pub fn has_other_types(&self, read: &Dependencies) -> bool {
+    pub(super) fn has_other_types(&self, read: &Dependencies) -> bool {
         read.has(Flag::RETYPED) && !self.build.has_current_types
     }
 }

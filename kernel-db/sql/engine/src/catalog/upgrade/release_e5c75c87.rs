@@ -1,6 +1,8 @@
 //! The catalogue of release e5c75c87, which the bases of its branches also have.
 
-use crate::catalog::{Catalog, DEFAULT_DATABASE, Database, Object, Table, Trigger};
+use crate::catalog::{
+    Catalog, DEFAULT_DATABASE, Database, Dependencies, Flag, Object, Table, Trigger,
+};
 use kernel_base::schema_version::FIRST_VERSION;
 
 /// That release had no option `dbos.irreversible`. The name of its table of erasures implies it.
@@ -14,6 +16,12 @@ pub(crate) fn is_added_by_upgrade(table: &Table, trigger: &Trigger) -> bool {
     table.schema == "public"
         && table.name == "directory"
         && (trigger.name == "note_mode" || trigger.name == "note_move")
+}
+
+/// True if that release may have given an expression another value, because it matched regular
+/// expressions otherwise. `read` comes from binding the expression.
+pub fn has_rematched_pattern(read: &Dependencies) -> bool {
+    read.has(Flag::REMATCHED)
 }
 
 /// Completes a catalogue that was loaded over [`Catalog::new`]. That release did not store the default
