@@ -14,7 +14,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, Grant, Object, PUBLIC_ROLE, Privileges, Table};
 
 /// These fields follow from others, or say when and where something is stored.
-const DERIVED: [&str; 21] = [
+const DERIVED: [&str; 22] = [
     "oid",
     "version",
     "parent",
