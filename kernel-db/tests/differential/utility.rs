@@ -372,6 +372,13 @@ fn cursors_and_portals_compute_only_the_rows_that_are_fetched() {
          FETCH c
          ROLLBACK",
     );
+    // A partition's leader reads these rows ahead, and must notice the change of a later one.
+    both.results(
+        "CREATE TABLE item (q int, id int, PRIMARY KEY (q, id)); INSERT INTO item SELECT 1, generate_series(1, 40)
+         CREATE FUNCTION drain(k int, gone int) RETURNS int LANGUAGE plpgsql AS $$ DECLARE n int; total int := 0; BEGIN FOR n IN SELECT id FROM item WHERE q = k ORDER BY id LIMIT 15 FOR UPDATE LOOP total := total + n; DELETE FROM item WHERE q = k AND id IN (n, gone); END LOOP; RETURN total; END $$
+         SELECT drain(1, 40)
+         SELECT drain(1, 28)",
+    );
     let query = "SELECT send(id) FROM job ORDER BY id";
     let count = "SELECT count(*) FROM sent";
     both.same("a row limit in an implicit transaction", |client| {

@@ -11,6 +11,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use rpds::RedBlackTreeMapSync;
 
+use super::cursor::WrittenRows;
 use super::{ExecCtx, Seldom, triggers};
 use crate::plan::Tables;
 use kernel_base::error::{Error, Result};
@@ -51,6 +52,8 @@ pub(super) struct Snapshots {
     open: Seldom<Snapshot>,
     /// The position in `open` of the one that scans read. None: they read the current rows.
     pub view: Option<usize>,
+    /// Of the loops that have read their rows ahead, innermost last.
+    pub watched: Seldom<WrittenRows>,
 }
 
 impl Snapshot {
@@ -223,6 +226,11 @@ impl<'c> ExecCtx<'c> {
     fn before_write(&mut self, key: &[u8], slot: Option<Slot>, is_new: bool) -> Result<()> {
         if self.has_snapshots() || self.state.cursors.is_some() {
             self.record_write(key, slot, is_new)?;
+        }
+        if !is_new {
+            for written in self.snapshots.watched.iter_mut() {
+                written.note(key);
+            }
         }
         Ok(())
     }

@@ -8,6 +8,7 @@
 //! A cursor does not see the later writes of its transaction. Its snapshot is a part of the
 //! transaction's state ([`open`]), so a rollback removes the writes that it undoes.
 
+mod ahead;
 mod open;
 mod reader;
 mod recheck;
@@ -19,6 +20,8 @@ use super::{ExecCtx, Frame, as_statement, with_events};
 use crate::Value;
 use crate::plan::Plan;
 use crate::prepare::Prepared;
+pub(crate) use ahead::ReadAhead;
+pub(super) use ahead::WrittenRows;
 use kernel_base::error::{Error, Result};
 pub use open::Fetch;
 pub(super) use open::OpenCursors;

@@ -5,7 +5,7 @@ use super::{Flow, Run};
 use crate::Value;
 use crate::exec::ExecCtx;
 use crate::exec::compiled::Rows;
-use crate::exec::cursor::{QueryCursor, is_error_of_row};
+use crate::exec::cursor::{QueryCursor, ReadAhead, is_error_of_row};
 use crate::plan::Plan;
 use crate::prepare::{Prepared, PreparedExpr};
 use kernel_base::error::{Error, Result};
@@ -28,6 +28,7 @@ fn batch_rows(has_begun: bool, ctx: &ExecCtx<'_>) -> usize {
 /// The rows of a loop over a query. They are those of the loop's start.
 pub(super) enum LoopRows {
     All(Rows),
+    Ahead(Rows, Box<ReadAhead>),
     InBatches(Box<QueryCursor>),
 }
 
@@ -42,6 +43,18 @@ impl LoopRows {
                 Err(error) if may_be_unreached(query, &error) => {}
                 Err(error) => return Err(error),
             },
+            Effects::Locks if ReadAhead::is_unnoticed(&query.plan, ctx) => {
+                match query.run_first::<Rows>(usize::MAX, ctx, params) {
+                    Ok(rows) if rows.len() <= batch_rows(false, ctx) => return Ok(Self::All(rows)),
+                    Ok(rows) => {
+                        if let Some(ahead) = ReadAhead::of(&query.plan, rows.width()) {
+                            return Ok(Self::Ahead(rows, Box::new(ahead)));
+                        }
+                    }
+                    Err(error) if is_error_of_row(&error) => {}
+                    Err(error) => return Err(error),
+                }
+            }
             // Most such loops end within their first batch. The others take its locks again.
             Effects::Locks => {
                 let count = batch_rows(false, ctx);
@@ -195,8 +208,37 @@ impl Run<'_> {
     ) -> Result<Flow> {
         match rows {
             LoopRows::All(rows) => self.for_rows(ctx, target, rows, into, body),
+            LoopRows::Ahead(rows, mut ahead) => ahead.watch(ctx, |ahead, ctx| {
+                self.for_rows_ahead(ctx, target, rows, ahead, into, body)
+            }),
             LoopRows::InBatches(cursor) => self.for_batches(ctx, target, *cursor, into, body),
         }
+    }
+
+    /// As `for_rows`. There is at least one row.
+    #[inline(never)]
+    fn for_rows_ahead(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        target: Target,
+        mut rows: Rows,
+        ahead: &mut ReadAhead,
+        into: &RowTarget,
+        body: &[Code],
+    ) -> Result<Flow> {
+        let mut flow = Flow::Next;
+        for n in 0..rows.len() {
+            let row = rows.row(n);
+            let current = row[ahead.column].clone();
+            self.store_result(ctx, into, row)?;
+            if let Some(end) = self.round(ctx, target, body)? {
+                flow = end;
+                break;
+            }
+            ahead.check_round(&rows, n, &current, ctx)?;
+        }
+        self.set_found(true);
+        Ok(flow)
     }
 
     #[inline(never)]
