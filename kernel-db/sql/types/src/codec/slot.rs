@@ -42,6 +42,7 @@ pub fn slot_of_key(encoded: &[u8], data_type: DataType) -> Result<Slot> {
     match data_type {
         Bool | Int2 | Int4 | Int8 | Oid | Xid | Float8 | Text | Varchar | Name | Char | Bytea
         | Uuid | Timestamptz => Ok(slot(&key::decode_value(&mut rest, data_type, false)?)),
+        _ if data_type.is_reg() => slot_of_key(encoded, Oid),
         _ => {
             key::skip_value(&mut rest, data_type)?;
             Ok(of_bytes(&encoded[..encoded.len() - rest.len()]))
@@ -75,6 +76,15 @@ mod tests {
             assert_eq!(slot(&Value::Int4(int as i32)), expected);
             assert_eq!(slot(&Value::Int2(int as i16)), expected);
         }
+    }
+
+    #[test]
+    fn a_regclass_and_its_key_have_the_same_slot() {
+        let kind = DataType::Regclass;
+        let name = "t".into();
+        let value = Value::Reg { kind, oid: 16_556, name };
+        let encoded = key::encode(std::slice::from_ref(&value), &[]);
+        assert_eq!(slot_of_key(&encoded, kind).unwrap(), slot(&value));
     }
 
     #[test]
