@@ -84,7 +84,7 @@ SELECT jsonb_populate_record(g, '{"price": 1.005}')::text FROM gross() g;
 SELECT jsonb_populate_record(one(1, 'a'), '{"price": 1.005}')::text;
 SELECT jsonb_populate_record(w, '{"price": 1.005}')::text FROM (SELECT i AS w FROM item i) q;
 SELECT jsonb_populate_record(q, '{"price": 1.005}')::text FROM (SELECT id, price FROM item) q;
-SELECT jsonb_populate_record(q, '{"p": 1.005}')::text FROM (SELECT 1::numeric(3,1) AS p) q;
+SELECT jsonb_populate_record(q, '{"p": 1.005}')::text FROM (SELECT id::numeric(3,1) AS p FROM item) q;
 SELECT jsonb_populate_record(jsonb_populate_record(i, '{"id": 2}'), '{"price": 1.005}')::text FROM item i;
 INSERT INTO wide (id) VALUES (1);
 SELECT jsonb_populate_record(wide, '{"c": "a", "t": "2024-01-01 10:00:00.7", "i": "3", "a": [1.25], "p": {"price": 1.005}}')::text FROM wide;

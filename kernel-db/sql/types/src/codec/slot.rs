@@ -82,7 +82,11 @@ mod tests {
     fn a_regclass_and_its_key_have_the_same_slot() {
         let kind = DataType::Regclass;
         let name = "t".into();
-        let value = Value::Reg { kind, oid: 16_556, name };
+        let value = Value::Reg {
+            kind,
+            oid: 16_556,
+            name,
+        };
         let encoded = key::encode(std::slice::from_ref(&value), &[]);
         assert_eq!(slot_of_key(&encoded, kind).unwrap(), slot(&value));
     }

@@ -12,7 +12,11 @@ const NOW: &str = "SELECT replace(clock_timestamp()::text, ' ', 'T')";
 #[track_caller]
 fn answer(site: &Site, database: &str, sql: &str) -> String {
     let rows = site.0.dbos(&["sql", "--csv", "-d", database, "-c", sql]);
-    rows.lines().last().unwrap_or_default().to_owned()
+    rows.lines()
+        .last()
+        .unwrap_or_default()
+        .trim_matches('"')
+        .to_owned()
 }
 
 #[track_caller]
@@ -68,6 +72,9 @@ fn restores_keep_the_values(site: &Site, stored: &str) {
 }
 
 fn other_writes_keep_the_values(site: &Site, stored: &str) {
+    site.sql("default", "UPDATE item SET n = 0");
+    // Without its trigger, the table gets compiled statements.
+    site.sql("default", "DROP TRIGGER note ON item");
     let before = answer(site, "dbos", NOW);
     let damage = "UPDATE item SET n = 1 WHERE id = 2; DELETE FROM item WHERE id = 1";
     site.sql("default", &format!("SET dbos.workflow = w; {damage}"));
@@ -83,8 +90,6 @@ fn other_writes_keep_the_values(site: &Site, stored: &str) {
     ));
     assert_eq!(rows(site, "dbos", "item"), stored);
 
-    // Without its trigger, the table gets compiled statements.
-    site.sql("default", "DROP TRIGGER note ON item");
     site.run("branch create work");
     let raise = "UPDATE item SET n = n + 1 WHERE id = 1";
     site.0.dbos(&["sql", "--branch", "work", "-c", raise]);
@@ -131,13 +136,9 @@ fn a_regclass_keeps_its_relation() {
     site.sql("default", schema);
     let named = |database: &str, table: &str| {
         let values = "string_agg(concat_ws(' ', one::text, many::text), ' ' ORDER BY id)";
-        answer(
-            &site,
-            database,
-            &format!("SELECT translate({values}, ',', ';') FROM {table}"),
-        )
+        answer(&site, database, &format!("SELECT {values} FROM {table}"))
     };
-    let stored = "old [0:2]={gone;NULL;old_a_key} todo";
+    let stored = "old [0:2]={gone,NULL,old_a_key} todo";
     site.run(BACKUP);
     site.run("backup restore b --database dbos --as other");
     assert_eq!(named("other", "todo"), stored);
