@@ -358,13 +358,16 @@ fn unprivileged_user(dir: &Path) -> Result<Option<Owner>> {
         })
 }
 
+/// The locale for letters, which is also that of the kernel's new databases.
+const CTYPE: &str = "C.UTF-8";
+
 /// Makes the data directory `dir/data` with the programs in `bin`. Without a password, the server
 /// trusts every client.
 fn initdb(bin: &Path, dir: &Path, owner: Option<Owner>, password: Option<&str>) -> Result<()> {
     let mut initdb = command(&bin.join("initdb"), dir, owner);
     initdb.arg("-D").arg(dir.join("data"));
     initdb.args(["-U", "postgres", "-A", "trust", "-E", "UTF8"]);
-    initdb.args(["--locale=C", "--lc-ctype=C.UTF-8", "--no-sync"]);
+    initdb.args(["--locale=C", "--lc-ctype", CTYPE, "--no-sync"]);
     if let Some(password) = password {
         let file = dir.join("password");
         fs::write(&file, password)

@@ -2,14 +2,14 @@
 //!
 //! `initdb` takes about a second of processor time, and a copy a small part of that. The template
 //! (some 40 MB) is in `~/.cache/dbos/initdb`, where all test processes find it. Its name changes
-//! with the server's program, so it cannot outlive an upgrade of PostgreSQL.
+//! with the server's program and the locale, so it cannot outlive a change of either.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
-use super::{Owner, failed, initdb};
+use super::{CTYPE, Owner, failed, initdb};
 use crate::error::Result;
 
 /// Makes the data directory `dir/data`. Without a usable cache directory, each call runs `initdb`.
@@ -37,7 +37,9 @@ fn lock_template(bin: &Path) -> Option<(PathBuf, File)> {
     let folder = cache.join("dbos/initdb");
     fs::create_dir_all(&folder).ok()?;
     let server = fs::metadata(bin.join("postgres")).ok()?;
-    let template = folder.join(format!("{}-{}", server.size(), server.mtime()));
+    // A dot would begin the name's extension.
+    let ctype = CTYPE.replace('.', "-");
+    let template = folder.join(format!("{}-{}-{ctype}", server.size(), server.mtime()));
     let lock = File::create(template.with_extension("lock")).ok()?;
     lock.lock().ok()?;
     Some((template, lock))
