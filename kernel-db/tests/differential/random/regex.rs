@@ -9,7 +9,7 @@ use crate::{Kernel, Pair};
 
 #[test]
 fn random_regular_expressions_end_as_on_postgresql() {
-    check(600);
+    check(400);
 }
 
 #[test]

@@ -8,8 +8,9 @@ const COMMITS: [&str; 4] = ["46ffae7", "ee1f47e2", "26a52e5f", "e5c75c87"];
 /// A digit after one of these makes the name of a release.
 const NUMBERED: [&str; 3] = ["release 0.", "releases 0.", "protocol 1"];
 /// The modules for stored data, and the list of the formats that wait for an upgrade.
-const EXEMPT: [&str; 3] = [
+const EXEMPT: [&str; 4] = [
     "kernel-db/sql/engine/src/catalog/upgrade/",
+    "kernel-db/sql/functions/src/regex/released.rs",
     "kernel-db/storage/src/rocks/released.rs",
     "kernel-db/base/src/format.rs",
 ];

@@ -26,6 +26,8 @@ const WORK_MIN: usize = 64 << 20;
 const WORK_PER_PAIR: usize = 16;
 /// The work of simulating the NFA for one byte.
 const SIMULATION_WORK: usize = 8;
+/// The work of parsing one byte of the translated pattern.
+const PARSING_WORK: usize = 16;
 
 /// What one call of a function may still do, in bytes that automata read or occupy. Only a search
 /// that reads the same text again for each match or repetition uses it up.
@@ -105,7 +107,8 @@ impl Scanner<'_> {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
                 let automaton = Automaton::build(self.source, piece, direction)?;
-                self.work.spend(automaton.bytes())?;
+                self.work
+                    .spend(automaton.bytes() + piece.span.len() * PARSING_WORK)?;
                 automata.bytes += automaton.bytes();
                 entry.insert(automaton)
             }
@@ -121,7 +124,8 @@ impl Scanner<'_> {
             None => automaton.simulate(&walk, visit).abs_diff(walk.first()) * SIMULATION_WORK,
         };
         automata.bytes = automata.bytes + automaton.bytes() - bytes_before;
-        self.work.spend(work)
+        let grown = automaton.bytes().saturating_sub(bytes_before);
+        self.work.spend(work + grown)
     }
 
     /// The end of the longest or the shortest match of `piece` from the start of `range`, among the
