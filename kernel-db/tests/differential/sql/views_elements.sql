@@ -7,6 +7,7 @@ CREATE VIEW w AS SELECT id, tags AS names, q, m FROM v;
 UPDATE v SET tags[1] = 'z';
 UPDATE v SET tags[m] = tags[before] || m, tags[3] = NULL, grid[before][m] = 9 RETURNING tags, grid;
 UPDATE w x SET names[(SELECT x.m + 2)] = o.labels[1] FROM t o WHERE o.id = 2 RETURNING names;
+UPDATE v SET tags[3] = v.tags[1] WHERE v.grid[1][1] = 1 RETURNING v.tags[3];
 UPDATE w SET q.b = names[1], q.a = m RETURNING q;
 UPDATE v SET tags[n] = 'z';
 UPDATE v SET m[1] = 1;

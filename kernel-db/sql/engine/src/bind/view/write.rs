@@ -531,6 +531,19 @@ impl VisitorMut for Substitution<'_> {
         ControlFlow::Continue(())
     }
 
+    /// The parser reads `table.column[i]` as a field of `table`.
+    fn pre_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<String> {
+        use ast::AccessExpr::{Dot, Subscript};
+        if let ast::Expr::CompoundFieldAccess { root, access_chain } = expr
+            && let ast::Expr::Identifier(table) = root.as_ref()
+            && let [Dot(ast::Expr::Identifier(column)), Subscript(_), ..] = &access_chain[..]
+        {
+            **root = ast::Expr::CompoundIdentifier(vec![table.clone(), column.clone()]);
+            access_chain.remove(0);
+        }
+        ControlFlow::Continue(())
+    }
+
     fn post_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<String> {
         match expr {
             ast::Expr::CompoundIdentifier(parts) if !self.hidden.contains(&true) => {
