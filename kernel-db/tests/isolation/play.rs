@@ -224,8 +224,8 @@ fn rows(sql: &str, messages: &[SimpleQueryMessage]) -> String {
     }
     let verb = sql.split(' ').next().unwrap_or_default();
     match verb {
-        "SELECT" if shown.is_empty() => "nothing".to_owned(),
-        "SELECT" => shown.join(" "),
+        "SELECT" | "FETCH" if shown.is_empty() => "nothing".to_owned(),
+        "SELECT" | "FETCH" => shown.join(" "),
         "BEGIN" | "COMMIT" | "ROLLBACK" => "done".to_owned(),
         _ => format!("{count} rows"),
     }

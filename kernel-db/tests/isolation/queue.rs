@@ -21,14 +21,13 @@ BEGIN
 END $$;
 ";
 
-/// The same through a loop, whose batches hold rows that other workers change.
+/// The same through a loop, whose first batch holds rows that other workers change.
 const TAKE_IN_A_LOOP: &str = "
 CREATE OR REPLACE FUNCTION take() RETURNS int LANGUAGE plpgsql AS $$
-DECLARE task int; seen int := 0;
+DECLARE task int;
 BEGIN
   FOR task IN SELECT id FROM queue WHERE state = 'waiting' FOR UPDATE SKIP LOCKED LOOP
-    seen := seen + 1;
-    EXIT WHEN seen = 11;
+    EXIT;
   END LOOP;
   UPDATE queue SET state = 'running' WHERE id = task;
   RETURN task;

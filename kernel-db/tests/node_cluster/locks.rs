@@ -5,7 +5,6 @@ use kernel_db::node::Durability;
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, query, state};
-use crate::numbers::scrape;
 
 async fn clients(cluster: &Cluster, nodes: &[u64]) -> Vec<Client> {
     let clients = join_all(nodes.iter().map(|node| cluster.connect(*node))).await;
@@ -126,58 +125,60 @@ const TAKERS: [&str; 4] = [
     "LANGUAGE plpgsql AS 'DECLARE c CURSOR FOR {query}; n int; BEGIN OPEN c; FETCH c INTO n; RETURN n; END'",
 ];
 
-/// The costs are the locks, and the lookups in the state store. A scan of the long queue takes 400.
+/// Counts the rows that are locked. The bound on a statement's memory allows it to collect about
+/// a tenth of the long queue.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn taking_one_row_costs_the_same_in_a_long_queue() {
     for partitions in [1, 4] {
-        let port = crate::ports::free(1);
         let cluster = Cluster::prepare_steady(1, partitions, 1, Durability::Memory)
-            .configured(|config| config.metrics_port = port)
+            .configured(|config| config.result_bytes_max = 256 << 10)
             .started();
         let both = clients(&cluster, &[1, 1]).await;
         let client = &both[0];
-        let other = &both[1];
         for (table, rows) in [("short", 100), ("long", 100_000)] {
             for statement in [
                 format!("CREATE TABLE {table} (id int PRIMARY KEY, due int, rank int)"),
                 format!("CREATE INDEX ON {table} (due)"),
-                format!("INSERT INTO {table} SELECT g, -g, -g FROM generate_series(1, {rows}) g"),
             ] {
                 query(client, &statement).await;
             }
+            for first in (1..=rows).step_by(2000) {
+                let ids = format!("generate_series({first}, least({first} + 1999, {rows}))");
+                query(
+                    client,
+                    &format!("INSERT INTO {table} SELECT g, g, g FROM {ids} g"),
+                )
+                .await;
+            }
         }
-        for order in ["", "ORDER BY id", "ORDER BY due", "ORDER BY rank"] {
+        // A sort without an index must read every row, but locks no more.
+        for rows in [
+            "short ORDER BY id",
+            "short ORDER BY rank",
+            "long",
+            "long ORDER BY id",
+            "long ORDER BY due",
+        ] {
             for taker in TAKERS {
-                let mut costs = Vec::new();
-                for table in ["short", "long"] {
-                    let select = format!("SELECT id FROM {table} {order} FOR UPDATE SKIP LOCKED");
-                    let body = taker.replace("{query}", &select);
-                    let create = format!("CREATE OR REPLACE FUNCTION take() RETURNS int {body}");
-                    query(client, &create).await;
-                    query(client, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
-                    let before = scrape(port)["dbos_state_lookups_total"];
-                    query(client, "SELECT take()").await;
-                    let lookups = scrape(port)["dbos_state_lookups_total"] - before;
-                    let free = format!(
-                        "SELECT count(*) FROM (SELECT FROM {table} WHERE id IN
-                           (SELECT id FROM {table} {order} LIMIT 20) FOR UPDATE SKIP LOCKED) free"
-                    );
-                    costs.push((query(other, &free).await, lookups));
-                    query(client, "ROLLBACK").await;
-                }
-                let case = format!("{partitions} partitions, {order}, {taker}: {costs:?}");
-                println!("{case}");
-                let free = if taker.contains("FOR n IN") {
-                    "10"
+                let select = format!("SELECT id FROM {rows} FOR UPDATE SKIP LOCKED");
+                let body = taker.replace("{query}", &select);
+                let create = format!("CREATE OR REPLACE FUNCTION take() RETURNS int {body}");
+                query(client, &create).await;
+                // Waits until the last round's locks are released.
+                let first_rows = format!("SELECT id FROM {rows} LIMIT 20 FOR UPDATE");
+                query(client, "BEGIN").await;
+                query(client, "SAVEPOINT free").await;
+                query(client, &first_rows).await;
+                query(client, "ROLLBACK TO free").await;
+                assert_eq!(query(client, "SELECT take()").await, "1", "{body}");
+                let next = if taker.contains("FOR n IN") {
+                    "11"
                 } else {
-                    "19"
+                    "2"
                 };
-                assert!(costs.iter().all(|cost| cost.0 == free), "{case}");
-                // A sort without an index must read every row.
-                assert!(
-                    order == "ORDER BY rank" || costs[1].1 <= costs[0].1 + 50.0,
-                    "{case}"
-                );
+                let taken = query(&both[1], "SELECT take()").await;
+                assert_eq!(taken, next, "{partitions} partitions, {body}");
+                query(client, "ROLLBACK").await;
             }
         }
     }

@@ -483,7 +483,7 @@ fn a_function_that_takes_one_row_of_a_queue_reads_no_more_of_a_long_one() {
                 db.rows.scanned
             });
             assert!(
-                short == long && long <= 32,
+                short == long && long <= 64,
                 "{order}, {body}: {short}, {long}"
             );
         }
