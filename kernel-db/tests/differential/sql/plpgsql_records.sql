@@ -93,6 +93,7 @@ SELECT run('r record;', $$UPDATE item SET id = id RETURNING price INTO r; r.pric
 CREATE FUNCTION items() RETURNS SETOF item LANGUAGE sql AS 'SELECT * FROM item';
 SELECT run('r record;', $$SELECT * INTO r FROM items(); r.price := 1.005; s := r.price;$$);
 SELECT run('i item;', $$i := jsonb_populate_record(i, '{"price": 1.005}'); s := concat(i, pg_typeof(i));$$);
+SELECT run('r record; i item;', $$r := items(); i := items(); s := concat(r.id, i.price);$$);
 -- Arguments and scalar results lose a modifier, unless it is a domain's.
 CREATE FUNCTION loose(a numeric(6,2), b cents, OUT c numeric(6,2), OUT d cents, OUT e numeric) LANGUAGE plpgsql AS $$ DECLARE v a%TYPE := 1.005; BEGIN a := 1.005; b := 1.005; c := a + b; d := 1.005; e := v; END $$;
 SELECT * FROM loose(1, 1);

@@ -35,6 +35,9 @@ impl RowValue {
 impl Compiler<'_> {
     fn row_value(&mut self, fragment: &Fragment) -> Result<RowValue> {
         let mut syntax = parse_expression(&fragment.text).map_err(|e| self.locate(e, fragment))?;
+        if self.calls_set_function(&syntax) {
+            syntax = parse_expression(&format!("(SELECT {syntax})"))?;
+        }
         let expr = self.expr_of(&syntax, fragment, None)?;
         while let Expr::Nested(inner) = syntax {
             syntax = *inner;
@@ -62,6 +65,16 @@ impl Compiler<'_> {
             syntax,
             expr,
             fields,
+        })
+    }
+
+    fn calls_set_function(&self, value: &Expr) -> bool {
+        let Expr::Function(call) = value else {
+            return false;
+        };
+        object_name(&call.name).is_ok_and(|(_, name)| {
+            let functions = self.catalog.functions_named(&name);
+            functions.iter().any(|def| def.returns.set)
         })
     }
 
