@@ -221,6 +221,8 @@ UPDATE w SET name = pay;
 UPDATE w SET name = 'x' WHERE EXISTS (SELECT FROM o WHERE o.s = pay);
 UPDATE w SET name = 'x' RETURNING *;
 UPDATE w SET name = 'x' FROM (SELECT 1 AS a, 2 AS a) x WHERE false RETURNING k;
+-- differs: refused, because the star cannot be replaced by the view's columns
+UPDATE w SET name = 'x' FROM (SELECT 1 AS a, 2 AS a) x WHERE k = 7 RETURNING *;
 DELETE FROM w WHERE k = 7;
 SET ROLE c_own;
 CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
