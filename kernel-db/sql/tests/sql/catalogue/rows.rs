@@ -86,10 +86,20 @@ fn a_node_learns_of_removals_however_far_behind_it_is() {
     }
     assert_eq!(
         db.system.rows.len(),
-        3,
-        "the table, the version and the next id"
+        4,
+        "the database, the table, the version and the next id"
     );
     assert_eq!(table_names(&db.refreshed(&old).unwrap().0), ["kept"]);
+}
+
+#[test]
+fn a_released_cluster_keeps_the_locale_c() {
+    let mut db = Database::with("CREATE TABLE t (k int)");
+    assert!(db.refreshed(&Catalog::new()).unwrap().0.knows_unicode());
+    // Release e5c75c87 stored no row for the default database.
+    let is_database = |value: &Bytes| String::from_utf8_lossy(value).contains("C.UTF-8");
+    db.system.rows.retain(|_, value| !is_database(value));
+    assert!(!db.refreshed(&Catalog::new()).unwrap().0.knows_unicode());
 }
 
 #[test]
