@@ -55,7 +55,7 @@ pub use casts::{
 };
 pub use json::{NAMED_RECORD, named_record};
 pub use misc::{WAIT_SECONDS_MAX, record_field, type_of};
-pub use missing::{is_missing_built_in, unknown_function};
+pub use missing::{is_missing_built_in, unknown_function, unknown_overload};
 pub use operators::{resolve_operator, resolve_unary, wider};
 pub use ordered_set::{OrderedSet, is_ordered_set};
 pub use overload::Accumulator;

@@ -21,6 +21,7 @@ const OVERLOADS: &[(&str, &[DataType])] = &[
     ("bit", &[DataType::Bit, DataType::Int4, DataType::Bool]),
     ("length", &[DataType::Bytea, DataType::Name]),
     ("pg_get_viewdef", &[DataType::Oid, DataType::Int4]),
+    ("pg_lsn", &[DataType::Numeric]),
     ("position", &[DataType::Bytea, DataType::Bytea]),
 ];
 
@@ -40,7 +41,7 @@ pub fn unknown_function(name: &str, args: &[DataType]) -> Error {
 }
 
 /// The error for a call that fits no overload here: 0A000 if it fits one of PostgreSQL's, else 42883.
-pub(crate) fn unknown_overload(name: &str, args: &[DataType]) -> Error {
+pub fn unknown_overload(name: &str, args: &[DataType]) -> Error {
     let fits = |types: &[DataType]| types.len() == args.len() && Binding::of(types, args).is_some();
     if OVERLOADS
         .iter()

@@ -14,7 +14,7 @@ SELECT max(at) - min(at) FROM seen;
 SELECT attrelid::regclass::text, attname, atttypid FROM pg_attribute WHERE attnum > 0 AND attrelid::regclass::text IN ('pg_stat_database', 'pg_stat_database_conflicts', 'pg_stat_bgwriter', 'pg_stat_archiver', 'pg_stat_progress_vacuum', 'pg_stat_wal_receiver', 'pg_replication_slots') ORDER BY 1, attnum;
 SELECT conflicts, xact_commit >= 0 FROM pg_stat_database WHERE datname = current_database() OR datid = 0;
 SELECT confl_lock, confl_deadlock FROM pg_stat_database_conflicts WHERE datname = current_database();
-SELECT count(*), max(extract(epoch FROM now() - last_archived_time)) FROM pg_stat_bgwriter, pg_stat_archiver;
+SELECT bool_and(pg_stat_bgwriter IS NOT NULL), count(*), max(extract(epoch FROM now() - last_archived_time)) FROM pg_stat_bgwriter, pg_stat_archiver;
 SELECT pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn(), greatest(0, extract(epoch FROM now() - pg_last_xact_replay_timestamp()));
 SELECT slot_name, pg_current_wal_lsn() - '0/0', coalesce(confirmed_flush_lsn, '0/0') - '0/0', pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) FROM pg_replication_slots;
 SELECT CASE pg_is_in_recovery() WHEN 't' THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END, pg_wal_lsn_diff(pg_current_wal_lsn(), replay_lsn)::float FROM pg_stat_replication;

@@ -24,8 +24,8 @@ use crate::aggregate::is_aggregate;
 use crate::cast::{CastContext, cannot_cast};
 use crate::catalog::{Flag, Privileges, no_schema};
 use crate::functions::{
-    Function, does_not_exist, is_function, is_ordered_set, resolve_function, resolve_unary,
-    unknown_function,
+    Function, is_function, is_ordered_set, resolve_function, resolve_unary, unknown_function,
+    unknown_overload,
 };
 use crate::plan::{Expr, RoutineCall};
 use crate::{DataType, Value};
@@ -290,7 +290,7 @@ impl Binder<'_> {
             ) {
                 let cast = self.coerce(arg, to, CastContext::Explicit)?;
                 return Ok(Typed::new(
-                    cast.ok_or_else(|| does_not_exist(&call.name, &types))?,
+                    cast.ok_or_else(|| unknown_overload(&call.name, &types))?,
                     to,
                 ));
             }

@@ -1,4 +1,4 @@
-//! `pg_stat_database` and `pg_stat_database_conflicts`.
+//! `pg_stat_database`, `pg_stat_database_conflicts` and `pg_stat_bgwriter`.
 //!
 //! The nodes count connections and the ends of their transactions. The other counters are NULL.
 
@@ -11,6 +11,7 @@ use kernel_sql_engine::catalog::Catalog;
 use kernel_sql_engine::catalog::oid::oid_of;
 use kernel_sql_engine::cluster::{DATABASE_COUNTS, cluster};
 use kernel_sql_engine::exec::ExecCtx;
+use kernel_sql_types::Value;
 
 /// The columns that follow the database in a row of [`DATABASE_COUNTS`].
 const COUNTED: [&str; 5] = [
@@ -64,4 +65,21 @@ pub(super) fn conflicts(rows: &mut Rows<'_>, catalog: &Catalog) {
             confl_deadlock = 0,
         );
     }
+}
+
+/// A node has no shared buffers to write. Older versions of `postgres_exporter` fail on a NULL here.
+pub(super) fn background_writer(rows: &mut Rows<'_>) {
+    row!(rows;
+        checkpoints_timed = 0,
+        checkpoints_req = 0,
+        checkpoint_write_time = Value::Float8(0.0),
+        checkpoint_sync_time = Value::Float8(0.0),
+        buffers_checkpoint = 0,
+        buffers_clean = 0,
+        maxwritten_clean = 0,
+        buffers_backend = 0,
+        buffers_backend_fsync = 0,
+        buffers_alloc = 0,
+        stats_reset = Value::Timestamptz(0),
+    );
 }
