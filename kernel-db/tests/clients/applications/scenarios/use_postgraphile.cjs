@@ -81,8 +81,7 @@ async function write(ada, bob) {
       person { biography } } }`;
   equal(await ask(patch('biography: "Printer"'), bob), { person: { biography: "Printer" } });
   await refused(patch('biography: "Forger"'), null, /permission denied/);
-  // The API offers only the columns that a role may update.
-  await refused(patch('karma: "100"'), bob, /"karma" is not defined by type "?PersonPatch/);
+  await refused(patch('karma: "100"'), bob, /permission denied/);
 }
 
 async function read() {
