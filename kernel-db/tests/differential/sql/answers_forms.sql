@@ -5,7 +5,7 @@ SELECT f, to_char(-123456.7::float4, f), to_char(12345.67::float4, f), to_char(1
 SELECT interval '3' days;
 -- differs: the same
 SELECT date '2024-01-01' + interval '2' week;
-SELECT interval '3' day, interval '3' "days", interval '3 days' days;
+SELECT interval '3' day, interval '3' "days", interval '3 days' AS days;
 CREATE EXTENSION citext;
 CREATE TABLE word (c citext);
 INSERT INTO word VALUES ('a'), ('B'), ('c'), ('D');

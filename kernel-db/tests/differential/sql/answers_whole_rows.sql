@@ -29,6 +29,6 @@ SELECT v::text, count(*) FROM a LEFT JOIN v ON k = 1 GROUP BY v ORDER BY 1;
 SELECT k, (SELECT v::text) FROM a LEFT JOIN v ON k = 1 ORDER BY k;
 CREATE VIEW joined AS SELECT k, to_jsonb(v) AS j FROM a LEFT JOIN v ON k = 1;
 SELECT * FROM joined ORDER BY k;
-UPDATE a t SET k = t.k FROM a LEFT JOIN v ON k = 1 WHERE t.k = a.k AND t.k = 1 RETURNING v::text;
+UPDATE a t SET k = t.k FROM a LEFT JOIN v ON a.k = 1 WHERE t.k = a.k AND t.k = 1 RETURNING v::text;
 WITH w AS (INSERT INTO b VALUES (NULL, NULL) RETURNING *) SELECT k, w::text FROM a LEFT JOIN w ON k = 1 ORDER BY k;
-DELETE FROM a t USING a LEFT JOIN v ON k = 1 WHERE t.k = a.k AND v::text IS NULL RETURNING t.k;
+DELETE FROM a t USING a LEFT JOIN v ON a.k = 1 WHERE t.k = a.k AND v::text IS NULL RETURNING t.k;

@@ -183,6 +183,7 @@ impl Binder<'_> {
                 .filter(|at| factor.has_c_arguments || step.source.has_c_collation(*at))
                 .collect(),
             may_be_missing: false,
+            is_join: false,
             witness,
             alias: factor.alias,
             columns: factor.columns,
@@ -517,6 +518,7 @@ impl Binder<'_> {
                 .filter(|at| table.columns[*at].has_c_collation)
                 .collect(),
             may_be_missing: false,
+            is_join: false,
             witness: None,
             alias,
             columns: table

@@ -20,11 +20,12 @@ impl Binder<'_> {
         let earlier = scope.tables.len();
         self.relation(&join.relation, kind, from)?;
         for (at, table) in self.scope()?.tables.iter_mut().enumerate() {
-            table.may_be_missing |= if at < earlier {
+            let is_null_side = if at < earlier {
                 kind.keeps_right()
             } else {
                 kind.keeps_left()
             };
+            table.may_be_missing |= is_null_side && !table.is_join;
         }
         if kind.keeps_right() && self.scope()?.references != references {
             let error = Error::new(

@@ -51,7 +51,11 @@ impl Binder<'_> {
             factor.closed = closed;
             factor.rename(alias)?;
             factor.make_lockable();
-            return self.add(factor, kind, from);
+            self.add(factor, kind, from)?;
+            if let Some(table) = self.scope()?.tables.last_mut() {
+                table.is_join = true;
+            }
+            return Ok(());
         }
         let columns = scope.tables.iter().flat_map(|table| table.columns.clone());
         let project = (0..types.len()).map(Expr::Column).collect();

@@ -51,6 +51,8 @@ pub struct ScopeTable {
     pub c_columns: Vec<usize>,
     /// It is on the null side of an outer join.
     pub may_be_missing: bool,
+    /// A join under an alias. As in PostgreSQL, its whole row is never NULL.
+    pub is_join: bool,
     /// The position of a column that is NULL only if the row is missing.
     pub witness: Option<usize>,
     /// One for each column.
