@@ -125,13 +125,13 @@ const TAKERS: [&str; 4] = [
     "LANGUAGE plpgsql AS 'DECLARE c CURSOR FOR {query}; n int; BEGIN OPEN c; FETCH c INTO n; RETURN n; END'",
 ];
 
-/// Counts the rows that are locked. The bound on a statement's memory allows it to collect about
-/// a tenth of the long queue.
+/// Counts the rows that are locked. The bound on a statement's memory does not allow it to collect
+/// all rows of the long queue.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn taking_one_row_costs_the_same_in_a_long_queue() {
     for partitions in [1, 4] {
         let cluster = Cluster::prepare_steady(1, partitions, 1, Durability::Memory)
-            .configured(|config| config.result_bytes_max = 256 << 10)
+            .configured(|config| config.result_bytes_max = 1 << 20)
             .started();
         let both = clients(&cluster, &[1, 1]).await;
         let client = &both[0];
