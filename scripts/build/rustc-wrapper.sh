@@ -38,7 +38,8 @@ lld=${1%/bin/rustc}/lib/rustlib/x86_64-unknown-linux-gnu/bin/rust-lld
 if [[ $release_dir && ! $has_other_linker && $HOSTTYPE == x86_64 && -x $lld ]]; then
   case ${is_optimised:+${CARGO_CRATE_NAME-}} in
     kernel_base | kernel_host | kernel_node | kernel_pg_server | kernel_replication | \
-      kernel_sql_engine | kernel_sql_types | kernel_storage | pg_wire | dbos | raft | raft_engine)
+      kernel_sql_engine | kernel_sql_plpgsql | kernel_sql_types | kernel_storage | \
+      pg_wire | dbos | raft | raft_engine)
       flags+=(-C linker-plugin-lto ${PGO_FLAG:+-C "$PGO_FLAG"})
       ;;
     dbos_client | ipc | bytes | mio | prost | protobuf | raft_proto | tokio)

@@ -110,7 +110,7 @@ fn store(
         check_body(change, &def, text)?;
         if def.language == Language::Plpgsql && def.name != DO_BLOCK {
             let warnings =
-                kernel_sql_engine::plpgsql::check_shadowing(&def, change.env.context.as_deref())?;
+                kernel_sql_plpgsql::check_shadowing(&def, change.env.context.as_deref())?;
             change.notices.extend(warnings);
         }
     }
@@ -296,7 +296,7 @@ fn check_body(change: &Change<'_>, def: &FunctionDef, text: &str) -> Result<()> 
     // Only a call gives these functions their types.
     if def.options.is_trigger || def.is_polymorphic() {
         let checked = match def.language {
-            Language::Plpgsql => kernel_sql_engine::plpgsql::check_syntax(&def.body),
+            Language::Plpgsql => kernel_sql_plpgsql::check_syntax(&def.body),
             Language::Sql => parser::parse_many(&def.body).map(drop),
         };
         return checked.map_err(|e| parser::position_in(text, &def.body, e));

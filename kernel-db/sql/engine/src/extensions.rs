@@ -1,14 +1,14 @@
-//! What the crates above the engine add to it: DDL, the system relations and batch plans.
+//! What the crates above the engine add to it: DDL, the system relations, batch plans and PL/pgSQL.
 //!
 //! A process installs them once, before it prepares a statement: see `kernel_sql::install`. A call
-//! on plain tables reaches none of them.
+//! of a compiled function on plain tables looks up none of them.
 
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
 
 use sqlparser::ast::CreateFunction;
 
-use crate::catalog::{Catalog, NameScope, Table};
+use crate::catalog::{Catalog, FunctionDef, NameScope, Procedure, Table};
 use crate::exec::ExecCtx;
 use crate::exec::batches::BatchExtension;
 use crate::exec::branch::OwnObjects;
@@ -100,23 +100,23 @@ pub trait SystemExtension: Sync {
     fn type_name(&self, catalog: &Catalog, data_type: DataType) -> String;
 }
 
-type Extensions = (
-    &'static dyn DdlExtension,
-    &'static dyn SystemExtension,
-    &'static dyn BatchExtension,
-);
+/// Compiles a function's body. Implemented by `kernel-sql-plpgsql`.
+pub type CompileBody = fn(&Arc<Catalog>, &FunctionDef) -> Result<Arc<dyn Procedure>>;
+
+pub struct Extensions {
+    pub ddl: &'static dyn DdlExtension,
+    pub system: &'static dyn SystemExtension,
+    pub batches: &'static dyn BatchExtension,
+    pub plpgsql: CompileBody,
+}
 
 static INSTALLED: OnceLock<Extensions> = OnceLock::new();
 
 /// Only the first call has an effect.
-pub fn install(
-    ddl: &'static dyn DdlExtension,
-    system: &'static dyn SystemExtension,
-    batches: &'static dyn BatchExtension,
-) {
+pub fn install(extensions: Extensions) {
     INSTALLED.get_or_init(|| {
-        functions::register_with(system.functions());
-        (ddl, system, batches)
+        functions::register_with(extensions.system.functions());
+        extensions
     });
 }
 
@@ -126,13 +126,17 @@ fn installed() -> Result<&'static Extensions> {
 }
 
 pub(crate) fn ddl() -> Result<&'static dyn DdlExtension> {
-    Ok(installed()?.0)
+    Ok(installed()?.ddl)
 }
 
 pub(crate) fn system() -> Result<&'static dyn SystemExtension> {
-    Ok(installed()?.1)
+    Ok(installed()?.system)
 }
 
 pub(crate) fn batches() -> Result<&'static dyn BatchExtension> {
-    Ok(installed()?.2)
+    Ok(installed()?.batches)
+}
+
+pub(crate) fn plpgsql() -> Result<CompileBody> {
+    Ok(installed()?.plpgsql)
 }

@@ -1,4 +1,4 @@
-//! The SQL engine: the catalogue, the binder, the planner, the executor and PL/pgSQL.
+//! The SQL engine: the catalogue, the binder, the planner and the executor.
 //!
 //! # One statement
 //!
@@ -35,10 +35,11 @@
 //!
 //! # Other statements
 //!
-//! * A call of a stored function compiles its body on first use ([`plpgsql::compile`]). The statements
-//!   inside take steps 3 to 7, so the catalogue, the binder and the executor depend on each other.
+//! * A call of a stored function compiles its body on first use. The statements inside take steps 3 to 7,
+//!   so the catalogue, the binder and the executor depend on each other. The compiler and the
+//!   interpreter of PL/pgSQL are in `kernel-sql-plpgsql`.
 //! * DDL is not bound: it resolves its names when it runs, in `kernel-sql-ddl`. The rows of system
-//!   relations come from `kernel-sql-system`. The engine reaches both through [`extensions`].
+//!   relations come from `kernel-sql-system`. The engine reaches all three through [`extensions`].
 //! * SET, BEGIN, COPY and cursors end at step 1: the connection runs them itself.
 //!
 //! The engine reads no clock and no random source, because a transaction may run twice. A plan
@@ -57,7 +58,6 @@ pub mod functions;
 
 mod param_scope;
 pub mod plan;
-pub mod plpgsql;
 pub mod prepare;
 pub mod provenance;
 pub mod run;

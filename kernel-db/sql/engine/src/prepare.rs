@@ -125,7 +125,7 @@ pub struct Prepared {
 #[derive(Debug)]
 pub struct PreparedExpr {
     pub data_type: DataType,
-    pub(super) expr: Expr,
+    pub expr: Expr,
     /// Made at the first evaluation.
     pub(super) code: OnceLock<compiled::Expression>,
     pub(super) routing: Routing,
@@ -372,7 +372,7 @@ impl Prepared {
     /// As `run_quiet`, for a caller who looks at the first `rows_max` rows of a query only. `T` is
     /// the form in which it wants them.
     #[inline]
-    pub(super) fn run_first<T: From<Rows> + From<Done>>(
+    pub fn run_first<T: From<Rows> + From<Done>>(
         &self,
         rows_max: usize,
         ctx: &mut ExecCtx<'_>,
@@ -490,7 +490,7 @@ impl PreparedExpr {
 
     /// True only for true: NULL counts as false.
     #[inline]
-    pub(super) fn holds(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<bool> {
+    pub fn holds(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<bool> {
         self.code().holds(ctx, params)
     }
 

@@ -6,7 +6,7 @@ use tidy::{root, rust_sources};
 
 /// The engine's modules, lowest first.
 const ENGINE: &str = "catalog schema provenance param_scope fingerprint audit cluster extensions \
-    functions plan explain bind variants prepare run_cost exec plpgsql transaction run subject";
+    functions plan explain bind variants prepare run_cost exec transaction run subject";
 
 /// The engine's imports against that order. Remove entries from this list, and add none.
 const ENGINE_EXCEPTIONS: [(&str, &str); 10] = [
@@ -23,7 +23,7 @@ const ENGINE_EXCEPTIONS: [(&str, &str); 10] = [
     ("variants", "prepare"),
     ("prepare", "exec run_cost"),
     // A statement calls functions, whose bodies are statements.
-    ("exec", "plpgsql run transaction"),
+    ("exec", "run transaction"),
     ("transaction", "run"),
 ];
 

@@ -471,6 +471,7 @@ fn the_sql_crates_keep_their_layers() {
     let graph = dependency_graph(&metadata());
     let below_engine = ["functions", "syntax", "types"];
     let with_engine = ["engine", "functions", "syntax", "types"];
+    let with_plpgsql = ["engine", "functions", "plpgsql", "syntax", "types"];
     let with_columns = ["columns", "engine", "functions", "syntax", "types"];
     for (layer, allowed) in [
         ("kernel-sql-types", &[][..]),
@@ -479,7 +480,8 @@ fn the_sql_crates_keep_their_layers() {
         ("kernel-sql-columns", &["types"]),
         ("kernel-sql-engine", &below_engine),
         ("kernel-sql-batch", &with_columns),
-        ("kernel-sql-ddl", &with_engine),
+        ("kernel-sql-plpgsql", &with_engine),
+        ("kernel-sql-ddl", &with_plpgsql),
         ("kernel-sql-system", &with_engine),
         ("kernel-pg-server", &["syntax", "types"]),
     ] {

@@ -98,13 +98,13 @@ use named_windows::NamedWindows;
 pub use names::column_name;
 pub use policies::policy_condition;
 pub use printing::Printing;
-pub(crate) use procedure_call::output_arguments;
+pub use procedure_call::output_arguments;
 use recursive::Cte;
 pub use rules::{
     Definition, action_rules, bind_default, bind_definition, column_defaults, table_rules,
 };
 use scope::Scope;
-pub(crate) use transition::transition_name;
+pub use transition::transition_name;
 
 /// How deep queries and expressions may nest.
 const DEPTH_MAX: usize = 200;

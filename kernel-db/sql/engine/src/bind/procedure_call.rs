@@ -29,7 +29,7 @@ pub(super) struct Called {
 }
 
 /// The argument of each output parameter of `call`, where it has one. `prepared` is its plan.
-pub(crate) fn output_arguments<'a>(
+pub fn output_arguments<'a>(
     prepared: &Prepared,
     call: &'a ast::Function,
 ) -> Result<Vec<Option<&'a ast::Expr>>> {

@@ -6,7 +6,7 @@ use crate::plan::Source;
 use crate::prepare::Name;
 
 /// The key of a transition table among a function's names. No variable can have it.
-pub(crate) fn transition_name(name: &str) -> String {
+pub fn transition_name(name: &str) -> String {
     format!("\0{name}")
 }
 

@@ -106,7 +106,7 @@ pub struct FunctionDef {
     pub(super) binding: Option<Binding>,
     /// In an instance, by argument: the domain that the call has given to `anyelement`.
     #[serde(skip)]
-    pub(crate) argument_domains: Vec<Option<DataType>>,
+    pub argument_domains: Vec<Option<DataType>>,
     #[serde(skip)]
     pub(super) instances: Instances,
     /// The scope of the handle that this copy belongs to; see [`Catalog::callable`].

@@ -100,6 +100,12 @@ fn clear_values(values: &mut Vec<Value>) {
 #[derive(Debug, PartialEq)]
 pub struct Pooled<T: Element>(ManuallyDrop<Vec<T>>);
 
+impl<T: Element> Default for Pooled<T> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl<T: Element> Pooled<T> {
     /// An empty vector.
     #[inline(always)]

@@ -412,7 +412,7 @@ pub(super) fn read(
 
 /// Passes the events of writes to the store. A savepoint and a nested executor need that first.
 #[inline]
-pub(crate) fn store_writes(ctx: &mut ExecCtx<'_>) -> Result<()> {
+pub fn store_writes(ctx: &mut ExecCtx<'_>) -> Result<()> {
     match ctx.captured {
         Some(_) => Pending::with(ctx, Pending::store_writes),
         None => Ok(()),

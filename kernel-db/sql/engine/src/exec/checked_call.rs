@@ -69,7 +69,7 @@ pub(crate) fn compile_function(
         .flatten()
         .any(|declared| declared.check.calls_functions());
     let inner = match def.language {
-        Language::Plpgsql => crate::plpgsql::compile(catalog, def)?,
+        Language::Plpgsql => crate::extensions::plpgsql()?(catalog, def)?,
         // It checks its own result, because only it can tell a row with NULL from no row.
         Language::Sql => {
             super::routine::compile_sql_function(catalog, def, std::mem::take(&mut outputs))?

@@ -6,13 +6,13 @@
 
 pub mod advisory;
 mod analyze;
-pub(super) mod arena;
+pub mod arena;
 mod backfill;
 pub mod batches;
 pub mod branch;
 pub mod capture;
 mod checked_call;
-pub(super) mod compiled;
+pub mod compiled;
 pub mod cost;
 mod counters;
 pub mod cursor;
@@ -128,7 +128,7 @@ pub struct ExecCtx<'a> {
     /// The innermost SECURITY DEFINER function being called.
     definer: Option<Arc<FunctionDef>>,
     /// The error that is propagating comes from a RAISE statement, not from the kernel.
-    pub(super) raised: bool,
+    pub raised: bool,
     sequences: sequences::Touched,
     /// Results of the statement's subqueries, and its long lists, that are the same for all rows, by their place in memory.
     subqueries: Seldom<(usize, Value)>,
@@ -241,7 +241,7 @@ impl<'a> ExecCtx<'a> {
 
     /// True in a procedure or a DO block that PostgreSQL would allow to commit: it runs outside of
     /// any function and of any explicit transaction.
-    pub(crate) fn is_non_atomic(&self) -> bool {
+    pub fn is_non_atomic(&self) -> bool {
         self.procedure_depth == self.depth && self.env.clock.statement_us.is_none()
     }
 

@@ -28,7 +28,7 @@ use crate::Value;
 use crate::plan::{Access, Expr, Plan, QueryBody};
 use kernel_base::error::{Error, Result};
 pub use rows::{Rows, take};
-pub(crate) use scalar::push_copy;
+pub use scalar::push_copy;
 use scalar::{Scalar, keeps_state};
 
 /// The compiled form of a plan. It runs together with that plan.

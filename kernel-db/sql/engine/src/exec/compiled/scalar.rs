@@ -178,7 +178,7 @@ pub(super) fn extend(
 
 /// Appends a copy of `value`. The most common values are written in place.
 #[inline(always)]
-pub(crate) fn push_copy(out: &mut Vec<Value>, value: &Value) {
+pub fn push_copy(out: &mut Vec<Value>, value: &Value) {
     if out.len() == out.capacity() {
         return out.push(value.clone());
     }

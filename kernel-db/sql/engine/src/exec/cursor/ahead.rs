@@ -31,7 +31,7 @@ impl WrittenRows {
 }
 
 /// Tells the rows of a loop apart by the last column of their primary key.
-pub(crate) struct ReadAhead {
+pub struct ReadAhead {
     /// The place of that column in the select list.
     pub column: usize,
     table: u32,

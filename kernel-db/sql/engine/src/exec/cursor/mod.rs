@@ -20,7 +20,7 @@ use super::{ExecCtx, Frame, as_statement, with_events};
 use crate::Value;
 use crate::plan::Plan;
 use crate::prepare::Prepared;
-pub(crate) use ahead::ReadAhead;
+pub use ahead::ReadAhead;
 pub(super) use ahead::WrittenRows;
 use kernel_base::error::{Error, Result};
 pub use open::Fetch;
@@ -30,7 +30,7 @@ use stage::Span;
 
 /// A query that is under way. A clone is cheap, because a statement may run again.
 #[derive(Clone)]
-pub(crate) struct QueryCursor {
+pub struct QueryCursor {
     /// Names its snapshot among the [`OpenCursors`].
     id: u64,
     params: Arc<[Value]>,
@@ -122,7 +122,7 @@ fn resume<'c, T>(
 
 /// True for an error that a row's values have caused, or the number of rows. A reader who stops
 /// before that row must not get it.
-pub(crate) fn is_error_of_row(error: &Error) -> bool {
+pub fn is_error_of_row(error: &Error) -> bool {
     let class = error.sqlstate().get(..2);
     matches!(class, Some("21" | "22" | "P0" | "54"))
 }

@@ -88,7 +88,7 @@ impl TxnState {
     }
 
     /// Closes the cursors of the call at this depth, which is ending.
-    pub(crate) fn close_cursors_of_call(&mut self, depth: u32) {
+    pub fn close_cursors_of_call(&mut self, depth: u32) {
         self.retain_cursors(|cursor| cursor.snapshot.depth() < depth);
     }
 

@@ -9,7 +9,8 @@ pub mod trace;
 
 pub(crate) use fingerprint::Fingerprint;
 pub(super) use recorder::record;
-pub(crate) use trace::{Site, Trace, traced};
+pub(crate) use trace::Trace;
+pub use trace::{Site, traced};
 
 /// The option of ALTER FUNCTION that switches the recording on and off.
 pub const RECORD: &str = "dbos.record";

@@ -61,7 +61,7 @@ impl Trace {
     }
 
     /// Notes the result of the running statement's SQL.
-    pub(crate) fn set_rows(&mut self, done: &Done) {
+    pub fn set_rows(&mut self, done: &Done) {
         let rows = done.rows.iter().take(ROWS_MAX);
         self.set("rows", || rows.map(|row| cut(shown_row(row))).collect());
         self.set("row_count", || done.count.into());
@@ -70,7 +70,7 @@ impl Trace {
 
 /// Runs the statement at `site` as a step of the trace. `frame` gives the variables of `state`.
 #[inline(never)]
-pub(crate) fn traced<'c, S, T>(
+pub fn traced<'c, S, T>(
     site: &Site,
     (state, frame): (&mut S, fn(&S) -> &[Value]),
     ctx: &mut ExecCtx<'c>,
