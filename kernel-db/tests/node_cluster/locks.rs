@@ -125,8 +125,8 @@ const TAKERS: [&str; 4] = [
     "LANGUAGE plpgsql AS 'DECLARE c CURSOR FOR {query}; n int; BEGIN OPEN c; FETCH c INTO n; RETURN n; END'",
 ];
 
-/// Counts the rows that are locked. The bound on a statement's memory does not allow it to collect
-/// all rows of the long queue.
+/// Counts the rows that are locked. The bound on a statement's memory does not allow a loop or a
+/// cursor to collect all rows of the long queue.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn taking_one_row_costs_the_same_in_a_long_queue() {
     for partitions in [1, 4] {
