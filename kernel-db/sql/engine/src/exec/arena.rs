@@ -117,7 +117,7 @@ impl<T: Element> Pooled<T> {
     #[inline]
     pub fn make_room(&mut self) {
         if self.0.capacity() == 0 {
-            std::mem::forget(std::mem::replace(self, Self::new()));
+            std::mem::forget(std::mem::take(self));
         }
     }
 
