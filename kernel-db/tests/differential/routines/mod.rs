@@ -31,6 +31,9 @@ const OTHER: &str = "\\other ";
 /// The SQLSTATEs of a wrong grammar: a syntax error, and an unknown function or table.
 const MISTAKES: [&str; 3] = ["42601", "42883", "42P01"];
 
+/// The start of PostgreSQL's error for a record whose type has changed since a plan was made.
+const STALE_PLAN: &str = "type of parameter";
+
 #[test]
 fn generated_routines_end_as_on_postgresql() {
     check(SHORT_SEEDS);
@@ -89,6 +92,7 @@ fn check(seeds: Range<u64>) {
     let seeds = chosen_seeds().unwrap_or(seeds);
     let mut failed = Vec::new();
     let mut without_errors = 0;
+    let mut skipped = 0;
     for seed in seeds.clone() {
         report_progress(&seeds, seed, failed.len());
         let script = grammar.script(seed);
@@ -96,6 +100,12 @@ fn check(seeds: Range<u64>) {
         let errors: Vec<_> = expected.iter().flat_map(|step| &step.errors).collect();
         let mistake = errors.iter().find(|error| MISTAKES.contains(&&*error.0));
         assert_eq!(mistake, None, "SEED={seed} is no valid script:\n{script}");
+        let lines = expected.iter().flat_map(|step| &step.lines);
+        let mut messages = lines.chain(errors.iter().map(|error| &error.1));
+        if messages.any(|message| message.starts_with(STALE_PLAN)) {
+            skipped += 1;
+            continue;
+        }
         without_errors += u64::from(errors.is_empty());
         let Some(difference) = first_difference(&mut nodes, &script, &expected) else {
             continue;
@@ -108,6 +118,7 @@ fn check(seeds: Range<u64>) {
     }
     assert!(failed.is_empty(), "these seeds failed: {failed:?}");
     let all = seeds.end - seeds.start;
+    assert!(skipped <= all / 20, "{skipped} of {all} scripts were skipped");
     assert!(
         without_errors >= all / 4,
         "only {without_errors} of {all} scripts ran without an error"

@@ -291,6 +291,10 @@ impl Run<'_> {
             Kind::Select => i64::try_from(returned).unwrap_or(i64::MAX),
             _ => i64::try_from(outcome.count).unwrap_or(i64::MAX),
         };
+        // A handler sees FOUND even if the assignment fails.
+        if !matches!(statement.kind, Kind::Ddl(_) | Kind::Do) {
+            self.set_found(self.row_count > 0);
+        }
         if let Some(into) = into {
             if let (2.., Some(severity)) = (returned, too_many) {
                 let error = Error::new(sqlstate::TOO_MANY_ROWS, "query returned more than one row");
@@ -307,9 +311,6 @@ impl Run<'_> {
                 self.row_count = self.row_count.min(1);
             }
             self.store_result(ctx, &into.places, outcome.first())?;
-        }
-        if !matches!(statement.kind, Kind::Ddl(_) | Kind::Do) {
-            self.set_found(self.row_count > 0);
         }
         Ok(())
     }
