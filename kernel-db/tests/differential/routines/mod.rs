@@ -118,7 +118,10 @@ fn check(seeds: Range<u64>) {
     }
     assert!(failed.is_empty(), "these seeds failed: {failed:?}");
     let all = seeds.end - seeds.start;
-    assert!(skipped <= all / 20, "{skipped} of {all} scripts were skipped");
+    assert!(
+        skipped <= all / 20,
+        "{skipped} of {all} scripts were skipped"
+    );
     assert!(
         without_errors >= all / 4,
         "only {without_errors} of {all} scripts ran without an error"
