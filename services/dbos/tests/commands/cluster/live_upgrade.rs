@@ -304,6 +304,21 @@ fn grant_later(cluster: &LocalCluster, name: &str) -> String {
     format!("SET SESSION AUTHORIZATION {name}; SET dbos.as_of = '{stamp}'; SELECT k FROM {name}")
 }
 
+/// Definitions that the last release cannot read. They use the table `dim`.
+const NEW_DEFINITIONS: [&str; 4] = [
+    "CREATE INDEX ON dim USING brin (name)",
+    "CREATE TABLE positions (at pg_lsn)",
+    "GRANT SELECT (name) ON dim TO undated",
+    "CREATE FUNCTION reverse(text) RETURNS text LANGUAGE sql AS 'SELECT $1'",
+];
+
+fn assert_new_definitions_wait(cluster: &LocalCluster) {
+    for definition in NEW_DEFINITIONS {
+        let refusal = sql(cluster, 1, definition).unwrap_err().to_string();
+        assert!(refusal.contains("during an upgrade"), "{refusal}");
+    }
+}
+
 #[test]
 #[ignore = "needs the last release, which make test-long builds"]
 fn long_a_cluster_of_the_last_release_upgrades_under_load() {
@@ -330,6 +345,7 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
         sql(&cluster, 1, create).unwrap();
         assert_eq!(sql(&cluster, 3, view).unwrap()[0]["n"], 3);
         let undated = grant_later(&cluster, "undated");
+        assert_new_definitions_wait(&cluster);
 
         with_released(&cluster, &["cluster", "restart", "2"]);
         keep_working(&told);
@@ -342,6 +358,9 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
             assert_eq!(sql(&cluster, node, &undated).unwrap().len(), 1);
             let refused = sql(&cluster, node, &dated).unwrap_err().to_string();
             assert!(refused.contains("permission denied"), "{refused}");
+        }
+        for definition in NEW_DEFINITIONS {
+            sql(&cluster, 1, definition).unwrap();
         }
         assert_large_commits_reach_all_nodes(&cluster, "upgraded");
         assert_unnested_keys_reach_their_partitions(&cluster, "after_switch");
