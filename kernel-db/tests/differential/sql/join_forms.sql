@@ -53,3 +53,12 @@ SELECT '1'::json ORDER BY 1;
 SELECT DISTINCT '1'::json;
 SELECT '1'::json UNION SELECT '2';
 WITH w AS (SELECT 1), w AS (SELECT 2) SELECT * FROM w;
+-- In an ON clause, a name means the column of that join.
+CREATE TABLE on_outside (k int PRIMARY KEY, v int);
+CREATE TABLE on_left (k int PRIMARY KEY);
+CREATE TABLE on_right (j int PRIMARY KEY);
+INSERT INTO on_outside VALUES (1, 0);
+INSERT INTO on_left VALUES (2), (3);
+INSERT INTO on_right VALUES (2);
+SELECT * FROM on_outside, on_left JOIN on_right ON k = j;
+UPDATE on_outside SET v = j FROM on_left JOIN on_right ON k = j RETURNING v;

@@ -90,6 +90,13 @@ SELECT run('r record; c CURSOR (p numeric(3,1)) FOR SELECT price, p FROM item;',
 SELECT run('r record;', $$WITH w AS (SELECT price FROM item) SELECT * INTO r FROM w; r.price := 1.005; s := r;$$);
 SELECT run('r record;', $$SELECT price INTO r FROM item UNION ALL SELECT price FROM item; r.price := 1.005; s := r;$$);
 SELECT run('r record;', $$UPDATE item SET id = id RETURNING price INTO r; r.price := 1.005; s := r;$$);
+SELECT run('r record;', $$SELECT coalesce(price, price) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
+SELECT run('r record;', $$SELECT coalesce(price, 0) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
+SELECT run('r record;', $$SELECT greatest(price, 1::numeric(6,2)) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
+SELECT run('r record;', $$SELECT nullif(price, 0) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
+SELECT run('r record;', $$SELECT CASE id WHEN 0 THEN price ELSE price END AS p INTO r FROM item; r.p := 1.005; s := r;$$);
+SELECT run('r record;', $$SELECT CASE WHEN id > 0 THEN price END AS p INTO r FROM item; r.p := 1.005; s := r;$$);
+SELECT run('r record;', $$SELECT (SELECT price FROM item LIMIT 1) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
 CREATE FUNCTION items() RETURNS SETOF item LANGUAGE sql AS 'SELECT * FROM item';
 SELECT run('r record;', $$SELECT * INTO r FROM items(); r.price := 1.005; s := r.price;$$);
 SELECT run('i item;', $$i := jsonb_populate_record(i, '{"price": 1.005}'); s := concat(i, pg_typeof(i));$$);

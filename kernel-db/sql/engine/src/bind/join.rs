@@ -37,8 +37,10 @@ impl Binder<'_> {
         }
         let condition = match constraint {
             JoinConstraint::On(on) => {
-                let bound = self.expr(on)?;
-                self.condition(bound, "JOIN/ON")?
+                self.scope()?.join_start = left;
+                let bound = self.expr(on);
+                self.scope()?.join_start = 0;
+                self.condition(bound?, "JOIN/ON")?
             }
             JoinConstraint::Using(names) => {
                 let (names, alias) = using_list(names)?;

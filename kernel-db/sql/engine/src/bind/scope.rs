@@ -138,6 +138,8 @@ pub struct Scope {
     pub row_references: Vec<String>,
     /// A join may put tables on its null side after they were added.
     pub has_later_outer_join: bool,
+    /// While an ON clause is bound: the position in `columns` of its join's first column.
+    pub join_start: usize,
     /// The places that the role may not read. No merged column is among them.
     pub closed: Closed,
 }
@@ -196,9 +198,13 @@ impl Scope {
         self.tables.last().map_or(0, |t| t.offset + t.columns.len())
     }
 
-    /// The column of an unqualified name; 42702 if there are several.
+    /// The column of an unqualified name; 42702 if there are several. In an ON clause, a column of
+    /// the join hides those of the earlier tables.
     fn find(&self, name: &str) -> Result<Option<&ScopeColumn>> {
-        let mut named = self.columns.iter().filter(|c| c.name == name);
+        let joined = &self.columns[self.join_start..];
+        let is_joined = joined.iter().any(|c| c.name == name);
+        let columns = if is_joined { joined } else { &self.columns };
+        let mut named = columns.iter().filter(|c| c.name == name);
         match (named.next(), named.next()) {
             (found, None) => Ok(found),
             (_, Some(_)) => {

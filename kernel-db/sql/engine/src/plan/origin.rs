@@ -2,7 +2,7 @@
 //! drivers look up its table name and nullability in `pg_catalog`.
 
 use super::rows_call::Declaration;
-use super::{Expr, Plan, Query, QueryBody, RowsCall, Source, Step};
+use super::{Expr, Plan, Query, QueryBody, RowsCall, Source, Step, SubqueryKind};
 use crate::DataType;
 use crate::catalog::{Table, oid};
 use crate::prepare::Column;
@@ -16,14 +16,15 @@ impl Plan {
             Plan::Query(query) => return of_query(query, index, data_type),
             Plan::With(with) => return with.main()?.origin(index, column),
             Plan::Insert(insert) => {
-                let place = place_of(insert.returning.as_ref()?.get(index)?)?;
-                return of_table(&insert.rules.table, place, data_type);
+                let of_place = |place| of_table(&insert.rules.table, place, data_type);
+                return of_expr(insert.returning.as_ref()?.get(index)?, data_type, &of_place);
             }
             Plan::Update(update) => (&update.steps, &update.returning),
             Plan::Delete(delete) => (&delete.steps, &delete.returning),
             Plan::Do(..) | Plan::Explain(_) | Plan::Nothing => return None,
         };
-        of_steps(steps, place_of(returning.as_ref()?.get(index)?)?, data_type)
+        let of_place = |place| of_steps(steps, place, data_type);
+        of_expr(returning.as_ref()?.get(index)?, data_type, &of_place)
     }
 }
 
@@ -44,38 +45,65 @@ fn place_of(expr: &Expr) -> Option<usize> {
     }
 }
 
+/// The modifier and the domain on which all origins agree.
+fn common(origins: impl IntoIterator<Item = Option<Origin>>) -> Option<Origin> {
+    let mut origins = origins
+        .into_iter()
+        .map(|origin| origin.and_then(|origin| computed(origin.type_modifier, origin.domain)));
+    let first = origins.next()??;
+    origins.all(|origin| origin == Some(first)).then_some(first)
+}
+
 fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> {
-    if let QueryBody::SetOperation { left, right, .. } = &query.body {
-        let left = of_query(left, index, data_type)?;
-        let right = of_query(right, index, data_type)?;
-        let is_same = left.type_modifier == right.type_modifier && left.domain == right.domain;
-        return computed(left.type_modifier, left.domain).filter(|_| is_same);
+    match &query.body {
+        QueryBody::SetOperation { left, right, .. } => common([
+            of_query(left, index, data_type),
+            of_query(right, index, data_type),
+        ]),
+        QueryBody::Select {
+            steps,
+            grouping,
+            project,
+            ..
+        } => of_expr(project.get(index)?, data_type, &|place| match grouping {
+            Some(grouping) => of_steps(steps, place_of(grouping.keys.get(place)?)?, data_type),
+            None => of_steps(steps, place, data_type),
+        }),
+        _ => None,
     }
-    let QueryBody::Select {
-        steps,
-        grouping,
-        project,
-        ..
-    } = &query.body
-    else {
-        return None;
-    };
-    match project.get(index)? {
+}
+
+/// An expression that only chooses among values keeps the modifier that they share.
+fn of_expr(
+    expr: &Expr,
+    data_type: DataType,
+    of_place: &dyn Fn(usize) -> Option<Origin>,
+) -> Option<Origin> {
+    let of = |expr: &Expr| of_expr(expr, data_type, of_place);
+    match expr {
+        Expr::Column(place) => of_place(*place),
         Expr::Cast {
             to,
             max_len: modifier @ Some(_),
             ..
-        } => return computed(to.typmod(*modifier), None),
-        Expr::Domain(own) if !own.declared.scalar().is_composite() => {
-            return computed(-1, Some(own.declared));
+        } if *to == data_type => computed(to.typmod(*modifier), None),
+        Expr::Domain(value) if !value.declared.scalar().is_composite() => {
+            computed(-1, Some(value.declared))
         }
-        _ => {}
+        Expr::Case { whens, otherwise } => {
+            let results = whens.iter().map(|(_, result)| result);
+            common(results.chain([otherwise.as_deref()?]).map(of))
+        }
+        Expr::Switch(switch) => of(&switch.1),
+        Expr::Coalesce(args) | Expr::Extreme { args, .. } => common(args.iter().map(of)),
+        Expr::NullIf(value, _) => computed(of(value)?.type_modifier, None),
+        Expr::Subquery {
+            kind: SubqueryKind::Scalar,
+            query,
+            ..
+        } => common([of_query(query, 0, data_type)]),
+        _ => None,
     }
-    let mut place = place_of(project.get(index)?)?;
-    if let Some(grouping) = grouping {
-        place = place_of(grouping.keys.get(place)?)?;
-    }
-    of_steps(steps, place, data_type)
 }
 
 /// One for each of a step's columns.
