@@ -183,3 +183,24 @@ async fn taking_one_row_costs_the_same_in_a_long_queue() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cursor_outlives_only_the_schema_changes_of_its_own_functions() {
+    let cluster = Cluster::prepare_steady(1, 1, 1, Durability::Memory).started();
+    let client = &clients(&cluster, &[1]).await[0];
+    for statement in [
+        "CREATE TABLE job AS SELECT generate_series(1, 9) AS id",
+        "CREATE TABLE last (id int)",
+        "CREATE FUNCTION keep(i int) RETURNS int LANGUAGE plpgsql \
+         AS 'BEGIN TRUNCATE last; INSERT INTO last VALUES (i); RETURN i; END'",
+        "BEGIN",
+        "DECLARE c CURSOR FOR SELECT keep(id) FROM job ORDER BY id",
+        "FETCH c",
+    ] {
+        query(client, statement).await;
+    }
+    assert_eq!(query(client, "FETCH c").await, "2");
+    assert_eq!(query(client, "SELECT id FROM last").await, "2");
+    query(client, "ALTER TABLE job ADD note text").await;
+    assert_eq!(state(client, "FETCH c").await, "55006");
+}

@@ -357,7 +357,7 @@ impl Prepared {
             Some(plan) => {
                 let run = |ctx: &mut ExecCtx<'_>| exec::run_plan(&plan, ctx, params, usize::MAX);
                 let done = ctx.with_snapshot(self.snapshot.as_ref(), plan.changes_rows(), run);
-                done.map_err(|error| self.shown(error))
+                self.without_closed_values(done, ctx)
             }
             None => self.run_either(usize::MAX, ctx, params),
         };
@@ -448,16 +448,20 @@ impl Prepared {
                 }
                 _ => exec::run_plan(&self.plan, ctx, params, rows_max).map(T::from),
             };
-        done.map_err(|error| self.shown(error))
+        self.without_closed_values(done, ctx)
     }
 
-    /// The detail of a violated constraint quotes a row.
-    #[cold]
-    fn shown(&self, error: Error) -> Error {
-        match self.hides_rows && error.subject().is_some() {
-            true => error.without_detail(),
-            false => error,
+    /// The detail of a violated constraint quotes a row, now or in a deferred check.
+    #[inline(always)]
+    fn without_closed_values<T>(&self, done: Result<T>, ctx: &mut ExecCtx<'_>) -> Result<T> {
+        if !self.hides_rows {
+            return done;
         }
+        ctx.state.deferred.hide_rows();
+        done.map_err(|error| match error.subject() {
+            Some(_) => error.without_detail(),
+            None => error,
+        })
     }
 
     /// 55006 if a function that the statement called has changed the table that it writes.

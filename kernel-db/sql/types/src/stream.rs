@@ -26,7 +26,7 @@ pub enum Effects {
     None,
     /// All its locks and calls precede its first row.
     AtStart,
-    /// Each row takes locks.
+    /// Each row takes locks. A second run would take the same ones, and do nothing else.
     Locks,
     /// Each row may call a volatile function, and take locks.
     Calls,

@@ -316,3 +316,20 @@ DROP OWNED BY c_last;
 DROP ROLE c_last;
 REVOKE ALL ON ALL TABLES IN SCHEMA c FROM c_bob;
 TABLE lists;
+
+-- A deferred check quotes no closed column.
+CREATE TABLE late (k int PRIMARY KEY, v int, s text, UNIQUE (v, s) DEFERRABLE INITIALLY DEFERRED);
+CREATE TABLE late_parent (v int, s text, PRIMARY KEY (v, s));
+CREATE TABLE late_child (k int PRIMARY KEY, v int, s text, FOREIGN KEY (v, s) REFERENCES late_parent DEFERRABLE INITIALLY DEFERRED);
+INSERT INTO late VALUES (1, 1, 'secret'), (2, 2, 'secret');
+INSERT INTO late_parent VALUES (2, 'secret');
+INSERT INTO late_child VALUES (2, 2, 'secret');
+GRANT SELECT (k), UPDATE (v) ON late, late_child TO c_bob;
+CREATE FUNCTION tells_secret(name text) RETURNS boolean LANGUAGE plpgsql AS $$ DECLARE detail text; BEGIN
+    EXECUTE 'UPDATE ' || name || ' SET v = 1 WHERE k = 2'; SET CONSTRAINTS ALL IMMEDIATE; RETURN NULL;
+    EXCEPTION WHEN integrity_constraint_violation THEN
+    GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL; RETURN detail LIKE '%secret%'; END $$;
+SELECT tells_secret('late'), tells_secret('late_child');
+SET ROLE c_bob;
+SELECT tells_secret('late'), tells_secret('late_child');
+RESET ROLE;

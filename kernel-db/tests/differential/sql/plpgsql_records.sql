@@ -92,7 +92,7 @@ SELECT run('r record;', $$SELECT price INTO r FROM item UNION ALL SELECT price F
 SELECT run('r record;', $$UPDATE item SET id = id RETURNING price INTO r; r.price := 1.005; s := r;$$);
 SELECT run('r record;', $$SELECT coalesce(price, price) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
 SELECT run('r record;', $$SELECT coalesce(price, 0) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
-SELECT run('r record;', $$SELECT greatest(price, 1::numeric(6,2)) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
+SELECT run('r record;', $$SELECT greatest(price, id::numeric(6,2)) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
 SELECT run('r record;', $$SELECT nullif(price, 0) AS p INTO r FROM item; r.p := 1.005; s := r;$$);
 SELECT run('r record;', $$SELECT CASE id WHEN 0 THEN price ELSE price END AS p INTO r FROM item; r.p := 1.005; s := r;$$);
 SELECT run('r record;', $$SELECT CASE WHEN id > 0 THEN price END AS p INTO r FROM item; r.p := 1.005; s := r;$$);

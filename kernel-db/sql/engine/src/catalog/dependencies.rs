@@ -238,6 +238,14 @@ impl Dependencies {
         changed.map(|(key, _)| *key)
     }
 
+    /// The same keys, as if they had been looked up in `catalog`.
+    pub fn stamped_by(&self, catalog: &Catalog) -> Self {
+        Self {
+            stamps: self.keys().map(|key| (key, catalog.stamp(key))).collect(),
+            flags: self.flags,
+        }
+    }
+
     pub fn hold_in(&self, catalog: &Catalog) -> bool {
         self.changed_in(catalog).next().is_none()
     }

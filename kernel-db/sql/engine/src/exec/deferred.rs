@@ -11,7 +11,7 @@ use super::foreign_keys::Checks;
 use crate::Value;
 use crate::catalog::Deferral;
 use crate::plan::Link;
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 
 /// A foreign key, as [`Link::id`] names it.
 type KeyId = (u32, u16);
@@ -48,6 +48,8 @@ struct State {
     named: BTreeMap<ConstraintId, bool>,
     /// COPY is running: every foreign key from a table to itself is deferred.
     self_references: bool,
+    /// A statement has written rows that its role may not read, so errors quote no values.
+    hides_rows: bool,
     /// Newest first.
     pending: ListSync<Pending>,
     /// Newest first.
@@ -81,6 +83,13 @@ impl Deferred {
         let mut pending = self.0.iter().flat_map(|state| state.pending.iter());
         let mut duplicates = self.0.iter().flat_map(|state| state.duplicates.iter());
         pending.any(|pending| pending.table == table) || duplicates.any(|key| key.table == table)
+    }
+
+    /// Called after a statement whose errors must not quote rows.
+    pub(crate) fn hide_rows(&mut self) {
+        if self.has_checks() {
+            self.state().hides_rows = true;
+        }
     }
 
     pub(super) fn defers(&self, link: &Link) -> bool {
@@ -181,6 +190,14 @@ pub fn check_deferred(ctx: &mut ExecCtx<'_>) -> Result<()> {
 
 /// Runs the pending checks of the constraints that are `due`, and forgets them if all pass.
 fn run(due: impl Fn(ConstraintId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let checked = run_all_kinds(due, ctx);
+    if ctx.state.deferred.state().hides_rows {
+        return checked.map_err(Error::without_detail);
+    }
+    checked
+}
+
+fn run_all_kinds(due: impl Fn(ConstraintId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let mut kept = ListSync::new_sync();
     for duplicate in &ctx.state.deferred.state().duplicates.reverse() {
         if due(ConstraintId::of(duplicate)) {

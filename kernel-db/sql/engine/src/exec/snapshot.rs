@@ -172,12 +172,10 @@ impl<'c> ExecCtx<'c> {
         }
     }
 
-    /// False if [`Self::is_hidden_from_locks`] holds for no key.
+    /// False if [`Self::is_hidden_from_locks`] holds for no key, also after a read of RETURNING.
     pub(super) fn hides_rows_from_locks(&self) -> bool {
-        self.snapshot().is_some_and(|snapshot| {
-            snapshot.has_callee_writes
-                || snapshot.has_read_returning && !snapshot.written.is_empty()
-        })
+        self.snapshot()
+            .is_some_and(|snapshot| snapshot.has_callee_writes || !snapshot.written.is_empty())
     }
 
     /// Whether a locking clause leaves out the row, because its transaction has changed it since

@@ -48,15 +48,21 @@ impl Plan {
         if query.has_one_row_at_most() {
             return Effects::AtStart;
         }
-        let mut effects = Effects::AtStart;
+        let (mut has_locks, mut may_vary, mut calls) = (false, false, 0);
         query.walk(&mut |query| {
-            if query.has_calls_per_row() {
-                effects = Effects::Calls;
-            } else if !query.locks.is_empty() {
-                effects = effects.max(Effects::Locks);
-            }
+            has_locks |= !query.locks.is_empty();
+            query.expressions(&mut |expr| {
+                may_vary |= expr.is_volatile();
+                calls += count_effects(expr);
+            });
         });
-        effects
+        if calls > query.calls_at_start() || has_locks && may_vary {
+            Effects::Calls
+        } else if has_locks {
+            Effects::Locks
+        } else {
+            Effects::AtStart
+        }
     }
 }
 
@@ -71,20 +77,15 @@ impl Query {
         found
     }
 
-    /// A function in the first place of FROM does not count, because it runs once and to its end.
-    fn has_calls_per_row(&self) -> bool {
-        let count = |expr: &Expr, calls: &mut usize| {
-            expr.walk(&mut |node| *calls += usize::from(is_effect(node)));
-        };
-        let mut all = 0;
-        self.expressions(&mut |expr| count(expr, &mut all));
-        let mut at_start = 0;
+    /// A function in the first place of FROM runs once and to its end.
+    fn calls_at_start(&self) -> usize {
+        let mut calls = 0;
         if let QueryBody::Select { steps, .. } = &self.body
             && let Some(first) = steps.first()
         {
-            first.source_expressions(&mut |expr| count(expr, &mut at_start));
+            first.source_expressions(&mut |expr| calls += count_effects(expr));
         }
-        all > at_start
+        calls
     }
 
     pub fn has_one_row_at_most(&self) -> bool {
@@ -131,4 +132,11 @@ fn is_volatile_call(expr: &Expr) -> bool {
 fn is_effect(expr: &Expr) -> bool {
     is_volatile_call(expr)
         && !matches!(expr, Expr::Function { function, .. } if WITHOUT_EFFECT.contains(&function.name))
+}
+
+/// Without those in subqueries.
+fn count_effects(expr: &Expr) -> usize {
+    let mut count = 0;
+    expr.walk(&mut |node| count += usize::from(is_effect(node)));
+    count
 }

@@ -96,7 +96,7 @@ impl Compiler<'_> {
                 // The default sees what was declared before, not the variable itself.
                 let value = default
                     .as_ref()
-                    .map(|value| self.fitted_value(value, of.base, of.modifier))
+                    .map(|value| self.value(value, of.base))
                     .transpose()?;
                 let slot = self.variable(name, of, *constant)?;
                 self.scopes.slots[slot].not_null = not_null.then(|| name.clone());

@@ -195,6 +195,10 @@ impl Run<'_> {
             let value = self.value(ctx, value)?;
             self.store(ctx, place, value)?;
         }
+        if !code.arguments.is_empty() {
+            // PostgreSQL assigns the arguments with SELECT INTO.
+            self.set_found(true);
+        }
         let (statement, columns, params) = match &code.query {
             CursorSource::Static(query, columns) => {
                 (Arc::clone(query), columns.clone(), self.frame.to_vec())

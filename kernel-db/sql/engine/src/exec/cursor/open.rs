@@ -25,7 +25,7 @@ struct OpenCursor {
 
 struct ClientCursor {
     handle: Weak<()>,
-    /// Of the plan that it was opened with.
+    /// Of the plan that it was opened with, as the last fetch has left them.
     dependencies: Dependencies,
     position: QueryCursor,
 }
@@ -147,17 +147,22 @@ impl Fetch {
         let mut position = match &known {
             None => QueryCursor::open_for(Span::Transaction, plan, params, ctx)?,
             Some(known) if known.dependencies.hold_in(ctx.catalog()) => known.position.clone(),
-            Some(_) => return Err(changed_under_cursor()),
+            Some(_) if Arc::ptr_eq(ctx.catalog(), ctx.committed) => {
+                return Err(changed_under_cursor());
+            }
+            Some(_) => return Err(changed_by_own_transaction()),
         };
         let rows = position.fetch(self.count, ctx)?;
         if known.is_none() {
             position.read_ahead(ctx)?;
         }
+        // The query's own functions may have changed the schema, as they may in any query.
+        let dependencies = plan.dependencies.stamped_by(ctx.catalog());
         let mut all = ctx.state.cursors.iter_mut().flat_map(|all| &mut all.0);
         if let Some(cursor) = all.find(|cursor| cursor.id == position.id) {
             cursor.client = Some(Arc::new(ClientCursor {
                 handle: Weak::clone(&self.handle),
-                dependencies: plan.dependencies.clone(),
+                dependencies,
                 position,
             }));
         }
@@ -168,4 +173,11 @@ impl Fetch {
 fn changed_under_cursor() -> Error {
     let message = "could not serialize access: an object that the cursor uses was changed";
     Error::retry(sqlstate::SERIALIZATION_FAILURE, message).hint("run the transaction again")
+}
+
+/// A retry of the transaction would fail in the same way.
+fn changed_by_own_transaction() -> Error {
+    let message = "cannot fetch: the transaction has changed an object that the cursor uses";
+    Error::new(sqlstate::OBJECT_IN_USE, message)
+        .hint("change the schema before DECLARE, or declare the cursor WITH HOLD")
 }

@@ -59,7 +59,7 @@ impl Reader {
         let stage = Stage::new(query, span);
         let mut inner = Vec::new();
         for query in inner_queries(query, stage.shape) {
-            inner.push(Self::new(query, span, frame, ctx)?);
+            inner.push(Self::new(&query, span, frame, ctx)?);
         }
         let mut count = |expr: &Option<Expr>, what: &str, code: &str| {
             let expr = expr.as_ref().filter(|_| stage.shape != Shape::Whole);
@@ -91,7 +91,7 @@ impl Reader {
     }
 
     fn has_inner_readers(&self) -> bool {
-        matches!(self.stage.shape, Shape::OverSubquery | Shape::Union)
+        !matches!(self.stage.shape, Shape::Whole | Shape::Select)
     }
 
     /// Reads the inputs that cannot be read in parts. One with effects waits for the first fetch,
@@ -220,8 +220,15 @@ impl Reader {
             self.is_exhausted = self.inner.is_empty();
         }
         if let Some((first, later)) = steps.split_first() {
+            // The reader of the first steps has tested their conditions.
+            let (untested, later) = match stage.shape {
+                Shape::OverSteps(count) => (None, &steps[count..]),
+                _ => (Some(first), later),
+            };
             for row in std::mem::take(&mut rows) {
-                let conditions = first.on.iter().chain(&first.after);
+                let conditions = untested
+                    .iter()
+                    .flat_map(|step| step.on.iter().chain(&step.after));
                 if !all_hold(conditions, &frame.with_row(&row), ctx)? {
                     continue;
                 }

@@ -3,14 +3,16 @@
 //! A row of the input is a *candidate*: the select list with NULL for the late columns, followed
 //! by the values of the row of FROM that the remaining work reads.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::recheck::Recheck;
-use crate::Value;
 use crate::exec::eval::eval;
 use crate::exec::truth::all_hold;
 use crate::exec::{ExecCtx, Frame, query, row_locks};
 use crate::plan::{Access, Expr, JoinKind, Query, QueryBody, SetKind, Source, Step, TableLock};
+use crate::prepare::Column;
+use crate::{DataType, Value};
 use kernel_base::error::Result;
 use kernel_base::locks::WaitPolicy;
 use kernel_base::transaction::{Property, RowLock};
@@ -32,6 +34,8 @@ pub(super) enum Shape {
     Select,
     /// As `Select`, but FROM begins with a subquery that has a reader of its own.
     OverSubquery,
+    /// As `Select`, but so many first steps have a reader of their own. The next calls a function.
+    OverSteps(usize),
     /// The two sides of UNION ALL, each with a reader of its own.
     Union,
 }
@@ -55,14 +59,63 @@ pub(super) struct Stage {
 }
 
 /// The queries that get readers of their own.
-pub(super) fn inner_queries(query: &Query, shape: Shape) -> Vec<&Query> {
+pub(super) fn inner_queries(query: &Query, shape: Shape) -> Vec<Cow<'_, Query>> {
     match (shape, &query.body) {
-        (Shape::Union, QueryBody::SetOperation { left, right, .. }) => vec![left, right],
+        (Shape::Union, QueryBody::SetOperation { left, right, .. }) => {
+            vec![Cow::Borrowed(left), Cow::Borrowed(right)]
+        }
         (Shape::OverSubquery, QueryBody::Select { steps, .. }) => {
-            leading_subquery(steps).into_iter().collect()
+            Vec::from_iter(leading_subquery(steps).map(Cow::Borrowed))
+        }
+        (Shape::OverSteps(count), QueryBody::Select { steps, .. }) => {
+            vec![Cow::Owned(rows_of_steps(query, &steps[..count]))]
         }
         _ => Vec::new(),
     }
+}
+
+/// A query for the whole rows of the first `steps` of `query`.
+fn rows_of_steps(query: &Query, steps: &[Step]) -> Query {
+    let width = steps.last().map_or(0, |step| step.offset + step.width);
+    let column = Column {
+        name: String::new(),
+        data_type: DataType::Unknown,
+    };
+    Query {
+        body: QueryBody::Select {
+            steps: steps.to_vec(),
+            filter: None,
+            grouping: None,
+            windows: Vec::new(),
+            project: (0..width).map(Expr::Column).collect(),
+            known: Vec::new(),
+        },
+        columns: vec![column; width],
+        presorted: Vec::new(),
+        late: Vec::new(),
+        limit: None,
+        offset: None,
+        locks: Vec::new(),
+        as_written: None,
+        ..query.clone()
+    }
+}
+
+/// True if the step can run for one row of the steps before it.
+fn is_lookup(step: &Step) -> bool {
+    let is_hashed = step.hash.as_ref().is_some_and(|hash| hash.scan.is_none());
+    !step.keep && !is_hashed && !step.kind.keeps_right()
+}
+
+/// The number of steps before the first with effects, if the others can run for one of their rows.
+fn steps_before_effects(steps: &[Step]) -> Option<usize> {
+    let has_effects = |step: &Step| {
+        let mut found = matches!(&step.source, Source::Query(inner) if inner.has_effects());
+        step.expressions(&mut |expr| found |= expr.has_effects());
+        found
+    };
+    let count = steps.iter().position(has_effects)?;
+    (count > 0 && steps[count..].iter().all(is_lookup)).then_some(count)
 }
 
 /// The first step's subquery, if it has effects and the other steps can run for one of its rows.
@@ -70,10 +123,6 @@ fn leading_subquery(steps: &[Step]) -> Option<&Query> {
     let (first, later) = steps.split_first()?;
     let Source::Query(inner) = &first.source else {
         return None;
-    };
-    let is_lookup = |step: &Step| {
-        let is_hashed = step.hash.as_ref().is_some_and(|hash| hash.scan.is_none());
-        !step.keep && !is_hashed && !step.kind.keeps_right()
     };
     (inner.has_effects() && later.iter().all(is_lookup)).then_some(inner)
 }
@@ -97,6 +146,8 @@ fn shape_of(query: &Query, span: Span) -> Shape {
                 && (span == Span::Statement || steps.len() == 1);
             if is_driven && leading_subquery(steps).is_some() {
                 Shape::OverSubquery
+            } else if is_driven && let Some(count) = steps_before_effects(steps) {
+                Shape::OverSteps(count)
             } else {
                 Shape::Select
             }
@@ -222,6 +273,8 @@ impl Stage {
         if let Some(recheck) = &self.recheck {
             recheck.want_columns(steps, &mut places);
         }
+        // A batch plan delivers only the columns that the select list reads.
+        project.extend(places.iter().copied().map(Expr::Column));
         self.places = places.into_iter().collect();
     }
 
@@ -266,10 +319,7 @@ impl Stage {
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Vec<Value>> {
-        let mut made = query::projected(&self.input, row, frame, ctx)?;
-        let value = |place: &usize| row.get(*place).cloned().unwrap_or(Value::Null);
-        made.extend(self.places.iter().map(value));
-        Ok(made)
+        query::projected(&self.input, row, frame, ctx)
     }
 
     /// Takes the row of FROM out of a candidate.
