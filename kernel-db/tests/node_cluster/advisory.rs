@@ -76,11 +76,8 @@ async fn locks_exclude_across_nodes() {
     let many = "SELECT count(pg_advisory_xact_lock(g)) FROM generate_series(1000, 2024) g";
     assert_eq!(state(&a, many).await, "53200");
     query(&a, "CREATE SEQUENCE s").await;
-    assert_eq!(
-        state(&a, "SELECT pg_advisory_lock(nextval('s'))").await,
-        "0A000"
-    );
-    eventually(&a, listed, str::is_empty).await;
+    query(&a, "SELECT pg_advisory_lock(nextval('s'))").await;
+    eventually(&a, listed, |locks| locks == "0 1 1 ExclusiveLock").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -147,9 +147,7 @@ impl Fetch {
         let mut position = match &known {
             None => QueryCursor::open_for(Span::Transaction, plan, params, ctx)?,
             Some(known) if known.dependencies.hold_in(ctx.catalog()) => known.position.clone(),
-            Some(_) if Arc::ptr_eq(ctx.catalog(), ctx.committed) => {
-                return Err(changed_under_cursor());
-            }
+            Some(_) if ctx.state.schema.is_none() => return Err(changed_under_cursor()),
             Some(_) => return Err(changed_by_own_transaction()),
         };
         let rows = position.fetch(self.count, ctx)?;
