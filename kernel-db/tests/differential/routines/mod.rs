@@ -31,8 +31,9 @@ const OTHER: &str = "\\other ";
 /// The SQLSTATEs of a wrong grammar: a syntax error, and an unknown function or table.
 const MISTAKES: [&str; 3] = ["42601", "42883", "42P01"];
 
-/// The start of PostgreSQL's error for a record whose type has changed since a plan was made.
-const STALE_PLAN: &str = "type of parameter";
+/// The starts of two errors that the manual lists as PostgreSQL's alone: a record's type has changed
+/// since a plan was made, and an earlier call has left its cursor open.
+const ONLY_POSTGRESQL: [&str; 2] = ["type of parameter", "cursor \"bound\" already in use"];
 
 #[test]
 fn generated_routines_end_as_on_postgresql() {
@@ -102,7 +103,7 @@ fn check(seeds: Range<u64>) {
         assert_eq!(mistake, None, "SEED={seed} is no valid script:\n{script}");
         let lines = expected.iter().flat_map(|step| &step.lines);
         let mut messages = lines.chain(errors.iter().map(|error| &error.1));
-        if messages.any(|message| message.starts_with(STALE_PLAN)) {
+        if messages.any(|text| ONLY_POSTGRESQL.iter().any(|start| text.starts_with(start))) {
             skipped += 1;
             continue;
         }
