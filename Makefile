@@ -26,7 +26,7 @@
 #                    and ONLY=beyond,further,costs runs every other figure (docs/performance/benchmarks.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes] [BASE=path/to/another/dbos]
 #   make bench       run the micro-benchmarks, the engine benchmark and bench-budgets
-#   make bench-budgets   count a node's instructions, wake-ups and syncs per operation [ARGS=--help]
+#   make bench-budgets   count a node's instructions, wake-ups, syncs and requests per operation [ARGS=--help]
 #   make bench-compare BASE=rev   compare the micro-benchmarks of the working tree with a revision
 #   make bench-mount   as root, compare the mount with MooseFS, SeaweedFS and ext4 [ARGS=--help]
 

@@ -9,7 +9,7 @@ use crate::record::{Cache, Record, Results, Row, Status, Timed};
 
 const HEADER: &str = "series,x,label,repeat,status,count,errors,value,unit,p50_us,p95_us,p99_us,p999_us,max_us,start_delay_p99_us,\
                       fdatasync_before_us,fdatasync_after_us,fdatasync_p99_before_us,fdatasync_p99_after_us,hits,hit_p50_us,hit_p99_us,misses,miss_p50_us,miss_p99_us,\
-                      processors_busy,processors_stolen,processors_us_per_operation,memory_mib,version";
+                      processors_busy,processors_stolen,processors_us_per_operation,memory_mib,measures,version";
 
 /// One line per run, or per moment of a time line; first of attempts whose runs were done again.
 pub fn text(experiment: &Experiment, results: &Results) -> anyhow::Result<String> {
@@ -63,15 +63,28 @@ fn fields(record: &Record, row: &Row, unit: &str) -> Vec<String> {
             p.to_string(),
         ]
     })));
-    let memory = row
-        .memory
-        .iter()
-        .map(|(part, mib)| format!("{part} {mib:.1}"));
     fields.extend([
-        memory.collect::<Vec<_>>().join(", "),
+        format_named(&row.memory, 1),
+        format_named(&row.measures, 6),
         record.version.clone(),
     ]);
     fields
+}
+
+/// As "rows 2.5, state files 1.0".
+fn format_named(values: &[(String, f64)], decimals: usize) -> String {
+    let part = |(name, value): &(String, f64)| format!("{name} {value:.decimals$}");
+    values.iter().map(part).collect::<Vec<_>>().join(", ")
+}
+
+/// The inverse of [`format_named`].
+fn parse_named(column: &str, text: &str) -> anyhow::Result<Vec<(String, f64)>> {
+    let part = |part: &str| -> Option<(String, f64)> {
+        let (name, value) = part.rsplit_once(' ')?;
+        Some((name.into(), value.parse().ok()?))
+    };
+    let values: Option<Vec<_>> = text.split_terminator(", ").map(part).collect();
+    values.with_context(|| format!("invalid {column} {text:?}"))
 }
 
 /// The columns that [`records`] reads.
@@ -105,6 +118,8 @@ struct Line {
     processors_stolen: Option<f64>,
     processors_us_per_operation: String,
     memory_mib: String,
+    #[serde(default)]
+    measures: String,
     version: String,
 }
 
@@ -206,11 +221,6 @@ impl Line {
             hits: timed(self.hits, self.hit_p50_us, self.hit_p99_us),
             misses: timed(self.misses, self.miss_p50_us, self.miss_p99_us),
         };
-        let part = |part: &str| -> Option<(String, f64)> {
-            let (name, mib) = part.rsplit_once(' ')?;
-            Some((name.into(), mib.parse().ok()?))
-        };
-        let memory: Option<Vec<_>> = self.memory_mib.split_terminator(", ").map(part).collect();
         Ok(Row {
             x: self.x,
             count: self.count,
@@ -224,7 +234,8 @@ impl Line {
                 .zip(self.fdatasync_p99_after_us),
             processors: self.processors(),
             cache: (cache != Cache::default()).then_some(cache),
-            memory: memory.with_context(|| format!("invalid memory_mib {:?}", self.memory_mib))?,
+            memory: parse_named("memory_mib", &self.memory_mib)?,
+            measures: parse_named("measures", &self.measures)?,
         })
     }
 }
@@ -271,6 +282,7 @@ mod tests {
         time_line.rows.push(Row {
             x: 1.5,
             memory: vec![("state files".into(), 2.5), ("rows".into(), 0.0)],
+            measures: vec![("requests per row".into(), 0.0025)],
             processors: Some(processors(&[
                 ("dbos apply", 1.5),
                 ("client, ended threads", 2.0),

@@ -8,6 +8,7 @@
 //! * [`published`]: the committed report, rendered from its CSV files and its [`run_info`].
 //! * [`profile`]: the functions that take the most CPU time.
 //! * [`budgets`]: a node's instructions, wake-ups and syncs per operation, for `make bench`.
+//! * [`bulk`]: the large statements that a figure and the budgets share.
 //! * [`verify`]: whether a run is whole and without errors. It never judges speed.
 //!
 //! An interrupted run goes on where it stopped, unless the commit or the scale changed: then earlier records are set aside. What failed is
@@ -16,9 +17,11 @@
 mod action;
 mod affinity;
 mod budgets;
+mod bulk;
 mod csv;
 mod figures;
 mod machine;
+mod metrics;
 mod output;
 mod pgbench;
 mod plan;
@@ -116,9 +119,10 @@ struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Count a node's instructions, wake-ups and syncs per operation; this needs valgrind
+    /// Count a node's instructions, wake-ups and syncs per operation, which needs valgrind, and the
+    /// requests per row of bulk changes
     ///
-    /// The exit code is 3 if an operation exceeds its bound of instructions.
+    /// The exit code is 3 if an operation exceeds its bound.
     Budgets(budgets::Args),
 }
 

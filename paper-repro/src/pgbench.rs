@@ -11,8 +11,13 @@ use crate::programs;
 use crate::systems::System;
 
 pub fn command() -> anyhow::Result<Command> {
-    let program = programs::find("pgbench", local_postgres::find_bin().ok());
-    let program = program.ok_or_else(|| NotInstalled("no program pgbench".into()))?;
+    postgres_program("pgbench")
+}
+
+/// One of PostgreSQL's programs.
+pub fn postgres_program(name: &str) -> anyhow::Result<Command> {
+    let program = programs::find(name, local_postgres::find_bin().ok());
+    let program = program.ok_or_else(|| NotInstalled(format!("no program {name}")))?;
     Ok(Command::new(program))
 }
 

@@ -77,6 +77,9 @@ pub struct Row {
     /// Parts of a node's memory that it counts itself, MiB.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub memory: Vec<(String, f64)>,
+    /// Further values of the run, each under a name that ends in its unit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub measures: Vec<(String, f64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -130,6 +133,8 @@ pub enum Metric {
     StartDelayP99,
     /// Microseconds of processor time per operation.
     Cpu,
+    /// One of [`Row::measures`].
+    Named(&'static str),
 }
 
 impl Metric {
@@ -142,6 +147,10 @@ impl Metric {
             Self::Cpu => {
                 let threads = &row.processors.as_ref()?.threads;
                 Some(threads.iter().map(|thread| thread.run_us).sum())
+            }
+            Self::Named(name) => {
+                let (_, value) = row.measures.iter().find(|(other, _)| other == name)?;
+                Some(*value)
             }
         }
     }

@@ -83,7 +83,8 @@ pub fn run(
                 bar.finish_and_clear();
                 return Ok(());
             }
-            bar.set_message(format!("{}: {}", experiment.name(), point.series));
+            let name = format!("{}, {}, {}", experiment.name(), point.series, point.label);
+            bar.set_message(name.clone());
             let start = Instant::now();
             let systems = systems_of(point, systems, base.as_mut());
             if extent.apart {
@@ -95,7 +96,10 @@ pub fn run(
                 continue;
             }
             if let Status::Failed(why) = &record.status {
-                bar.suspend(|| eprintln!("{}, {}: {why}", experiment.name(), point.series));
+                bar.suspend(|| eprintln!("{name}: {why}"));
+            } else if bar.is_hidden() {
+                // Without a terminal there is no bar.
+                eprintln!("{name}: run {repeat} ended after {:.1} s", record.seconds);
             }
             if let Some(histogram) = histogram {
                 save(&histograms, &record, &histogram)?;

@@ -19,6 +19,7 @@ use dbos_client::{Transport, local_postgres};
 pub use self::linked::{Linked, Server, link_bits_per_s};
 pub use self::mount::Mount;
 use crate::affinity::Pinned;
+use crate::metrics;
 use crate::programs::Programs;
 
 /// Systems that are up at the same time; the one not used for longest is stopped for the next.
@@ -125,6 +126,8 @@ pub struct Cluster {
     home: PathBuf,
     name: String,
     urls: Vec<String>,
+    /// The SQL port of the first node.
+    port: u16,
 }
 
 impl Cluster {
@@ -175,6 +178,7 @@ impl Cluster {
             home,
             name,
             urls,
+            port,
         };
         Ok((cluster, target))
     }
@@ -227,6 +231,12 @@ impl Cluster {
         let nodes = status["nodes"].as_array().context("a cluster has nodes")?;
         let pids = nodes.iter().filter_map(|node| node["pid"].as_u64());
         Ok(pids.filter_map(|pid| u32::try_from(pid).ok()).collect())
+    }
+
+    /// The sum of a metric over the nodes.
+    pub fn metric(&self, name: &str) -> anyhow::Result<f64> {
+        let ports = (self.port..).take(self.urls.len());
+        ports.map(|port| metrics::read(port, name)).sum()
     }
 
     fn config(&self) -> PathBuf {

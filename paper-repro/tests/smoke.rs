@@ -158,6 +158,43 @@ fn the_analytics_figure_has_both_workloads_on_three_systems() {
 }
 
 #[test]
+fn every_large_statement_runs_beside_its_probes_on_both_systems() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path();
+    let flags = [
+        "--scale",
+        "smoke",
+        "--only",
+        "large-statements",
+        "--port",
+        "26900",
+    ];
+    let ran = paper_repro(&[&flags[..], &["--out", out.to_str().unwrap()]].concat());
+    assert!(ran.status.success(), "{}", text(&ran));
+    check(out, "large-statements");
+    let page = std::fs::read_to_string(out.join("comparisons.md")).unwrap();
+    // Only the column of the growth is empty, because a smoke test has one size.
+    let row = page
+        .lines()
+        .find(|line| line.starts_with("| UPDATE, 5,000 |"));
+    assert!(
+        row.is_some_and(|row| row.matches('–').count() == 1),
+        "{page}"
+    );
+    for label in ["| dbos fs mv, ", "| dbos queue peek, "] {
+        assert!(page.contains(label), "{page}");
+    }
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_no_bulk_change_sends_a_request_for_each_row() {
+    let ran = paper_repro(&["budgets", "bulk", "--json", "--port", "23500"]);
+    assert!(ran.status.success(), "{}", text(&ran));
+    assert_eq!(text(&ran).matches("\"requests\":").count(), 7);
+}
+
+#[test]
 #[ignore = "long: make test-long"]
 fn long_every_experiment_runs_and_the_report_shows_it() {
     let folder = tempfile::tempdir().unwrap();

@@ -7,6 +7,7 @@ use std::process::Command;
 use anyhow::Context;
 
 use crate::figures::runs;
+use crate::metrics::value;
 use crate::programs;
 
 pub fn require_valgrind() -> anyhow::Result<()> {
@@ -15,12 +16,6 @@ pub fn require_valgrind() -> anyhow::Result<()> {
         found.with_context(|| format!("no program {program}: install valgrind"))?;
     }
     Ok(())
-}
-
-/// The number after `label` at the start of a line.
-pub fn value(text: &str, label: &str) -> Option<f64> {
-    let rest = text.lines().find_map(|line| line.strip_prefix(label))?;
-    rest.trim().parse().ok()
 }
 
 /// Runs `program` under callgrind, which counts nothing until [`Callgrind::instrument`].

@@ -17,13 +17,16 @@
 //!
 //! A row of the client's count runs the load generator under callgrind instead. The rows of a leader
 //! and of a follower run three nodes, and count one of them.
+//!
+//! The rows of bulk changes count only [`requests`], at full speed.
 
 mod callgrind;
 mod driver;
 mod node;
+mod requests;
 mod rows;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
@@ -134,7 +137,7 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
         block_on(driver::serve(url, row.context("name one row")?))??;
         return Ok(true);
     }
-    let selected = rows::select(&all, &args.filter)?;
+    let (selected, changes) = rows::select(&all, &args.filter)?;
     let dbos = match &args.dbos {
         Some(dbos) => dbos.clone(),
         None => std::env::current_exe()?.with_file_name("dbos"),
@@ -142,6 +145,18 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
     let dbos = dbos
         .canonicalize()
         .with_context(|| format!("cannot find {}", dbos.display()))?;
+    let mut within_bounds = true;
+    if !selected.is_empty() {
+        within_bounds &= count_instructions(&dbos, &selected, args)?;
+    }
+    if !changes.is_empty() {
+        within_bounds &= block_on(requests::run(&dbos, &changes, args))??;
+    }
+    Ok(within_bounds)
+}
+
+/// Measures and prints `selected`. Returns false if a row exceeds its bound.
+fn count_instructions(dbos: &Path, selected: &[&Row], args: &Args) -> anyhow::Result<bool> {
     callgrind::require_valgrind()?;
     if !args.json {
         print_cells([
@@ -166,7 +181,7 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
     };
     let setup = |row: &Row| (row.durability, row.side.nodes(), row.side == Side::Client);
     for rows in selected.chunk_by(|a, b| setup(a) == setup(b)) {
-        let home = || Home::create(&dbos, rows[0], args.cores, args.port);
+        let home = || Home::create(dbos, rows[0].side, rows[0].durability, args);
         block_on(async {
             let others = at_full_speed(&home()?, rows).await?;
             let home = home()?;

@@ -1,8 +1,6 @@
 //! Nodes that this program starts itself, at full speed or under callgrind, and their counters.
 
 use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -14,8 +12,11 @@ use dbos_client::launcher::{Launcher, node_url};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use super::callgrind::{self, Callgrind, value};
-use super::rows::{Row, Side};
+use super::Args;
+use super::callgrind::{self, Callgrind};
+use super::rows::Side;
+use crate::metrics;
+use crate::systems::Durability;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -25,8 +26,6 @@ const SCAN_SECONDS_MAX: u32 = 30;
 /// An idle node uses less of a core, also under callgrind.
 const IDLE_SHARE_MAX: f64 = 0.15;
 const POLL: Duration = Duration::from_millis(20);
-/// `dbos cluster up` serves metrics this many ports above SQL.
-const METRICS_PORT_OFFSET: u16 = 150;
 pub const SYNCS: &str = "raft_engine_sync_log_duration_seconds_count";
 pub const LOG_WRITES: &str = "dbos_log_writes_total";
 /// Polling would add instructions for as long as the client takes. A timed flush would fall into
@@ -57,20 +56,26 @@ pub struct Home {
 }
 
 impl Home {
-    /// A cluster for `row`.
-    pub fn create(dbos: &Path, row: &Row, cores: u32, port: u16) -> anyhow::Result<Self> {
+    /// A cluster with the nodes that `side` needs.
+    pub fn create(
+        dbos: &Path,
+        side: Side,
+        durability: Durability,
+        args: &Args,
+    ) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new()
             .prefix("dbos-bench-budgets-")
             .tempdir_in(bench::peers::on_disk())?;
         let launcher = Launcher::new(dbos, folder.path());
-        let nodes = row.side.nodes();
+        let nodes = side.nodes();
         let partitions = if nodes == 1 { 4 } else { 1 };
-        let durability = row.durability.name();
+        let durability = durability.name();
+        let cores = args.cores;
         let flags = format!(
             "--nodes {nodes} --partitions {partitions} --durability {durability} --cores {cores}"
         );
         let flags = Vec::from_iter(flags.split(' '));
-        let port = launcher.up(&flags, (port..u16::MAX - 200).step_by(10).take(40))?;
+        let port = launcher.up(&flags, (args.port..u16::MAX - 200).step_by(10).take(40))?;
         launcher.run(&["cluster", "down"])?;
         let config = |id| {
             folder
@@ -151,15 +156,7 @@ impl Home {
 
     /// The value of a metric of the running node at `place`.
     pub fn metric(&self, place: usize, name: &str) -> anyhow::Result<f64> {
-        let port = self.port + METRICS_PORT_OFFSET + u16::try_from(place)?;
-        let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-        stream.set_read_timeout(Some(STOP_TIMEOUT))?;
-        stream
-            .write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-        let mut metrics = String::new();
-        stream.read_to_string(&mut metrics)?;
-        value(&metrics, &format!("{name} "))
-            .with_context(|| format!("the node has no metric {name}"))
+        metrics::read(self.port + u16::try_from(place)?, name)
     }
 }
 

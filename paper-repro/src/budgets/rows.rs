@@ -5,6 +5,7 @@ use bench::messages::Shape::PingPong;
 use bench::messages::{self, Shape};
 use bench::{Kind, files, queues};
 
+use super::requests::{CHANGES, Change};
 use crate::figures::runs;
 use crate::systems::Durability::{self, Fsync, Memory};
 
@@ -245,9 +246,17 @@ pub fn all() -> Vec<Row> {
     ]
 }
 
-/// The rows whose names contain a text of `filter`, or all rows if it is empty.
-pub fn select<'a>(all: &'a [Row], filter: &[String]) -> anyhow::Result<Vec<&'a Row>> {
-    let names: Vec<&str> = all.iter().map(|row| row.name).collect();
+fn names(rows: &[Row]) -> Vec<&'static str> {
+    let changes = CHANGES.map(|(name, _)| name);
+    rows.iter().map(|row| row.name).chain(changes).collect()
+}
+
+/// The rows and bulk changes whose names contain a text of `filter`, or all if it is empty.
+pub fn select<'a>(
+    all: &'a [Row],
+    filter: &[String],
+) -> anyhow::Result<(Vec<&'a Row>, Vec<Change>)> {
+    let names = names(all);
     for text in filter {
         let is_known = names.iter().any(|name| name.contains(text));
         ensure!(
@@ -256,11 +265,11 @@ pub fn select<'a>(all: &'a [Row], filter: &[String]) -> anyhow::Result<Vec<&'a R
             names.join(", ")
         );
     }
-    let is_selected = |row: &&Row| filter.iter().any(|text| row.name.contains(text));
-    let selected = all
-        .iter()
-        .filter(|row| filter.is_empty() || is_selected(row));
-    Ok(selected.collect())
+    let is_selected =
+        |name: &str| filter.is_empty() || filter.iter().any(|text| name.contains(text));
+    let rows = all.iter().filter(|row| is_selected(row.name));
+    let changes = CHANGES.into_iter().filter(|(name, _)| is_selected(name));
+    Ok((rows.collect(), changes.collect()))
 }
 
 #[cfg(test)]
@@ -272,10 +281,14 @@ mod tests {
         let all = all();
         let names = |filter: &[&str]| {
             let filter: Vec<String> = filter.iter().map(ToString::to_string).collect();
-            let selected = select(&all, &filter)?;
-            anyhow::Ok(selected.iter().map(|row| row.name).collect::<Vec<_>>())
+            let (rows, changes) = select(&all, &filter)?;
+            let changes = changes.iter().map(|(name, _)| *name);
+            anyhow::Ok(Vec::from_iter(
+                rows.iter().map(|row| row.name).chain(changes),
+            ))
         };
-        assert_eq!(names(&[]).unwrap().len(), all.len());
+        assert_eq!(names(&[]).unwrap().len(), all.len() + CHANGES.len());
+        assert_eq!(names(&["cascade"]).unwrap(), ["bulk-cascade"]);
         assert_eq!(
             names(&["queue", "fifo"]).unwrap(),
             ["fifo-1", "fifo-64", "queue", "queue-packed"]
@@ -287,8 +300,8 @@ mod tests {
     #[test]
     fn the_contributors_guide_lists_every_row() {
         let guide = include_str!("../../../docs/contributing/measuring.md");
-        for row in all() {
-            assert!(guide.contains(&format!("`{}`", row.name)), "{}", row.name);
+        for name in names(&all()) {
+            assert!(guide.contains(&format!("`{name}`")), "{name}");
         }
     }
 }

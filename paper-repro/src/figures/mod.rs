@@ -30,6 +30,7 @@ mod engine;
 mod failover;
 mod idle;
 mod jobs;
+mod large_statements;
 mod lineage;
 mod loads;
 mod memory;
@@ -176,7 +177,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 68] = [
+pub const ALL: [&Figure; 69] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -213,6 +214,7 @@ pub const ALL: [&Figure; 68] = [
     &loads::POINT_READS,
     &tpcb::FIGURE,
     &search::FIGURE,
+    &large_statements::FIGURE,
     &migrations::FIGURE,
     &workflows_go::FIGURE,
     &loads::MESSAGE_PATTERNS,
