@@ -127,7 +127,7 @@ async fn a_load_finds_duplicates_below_and_above_the_last_stored_key() {
 }
 
 /// Runs `step` until `work` ends, and returns how often.
-async fn beside(work: impl Future<Output = ()>, step: impl AsyncFn()) -> u32 {
+pub async fn beside(work: impl Future<Output = ()>, step: impl AsyncFn()) -> u32 {
     let (is_done, mut steps) = (Cell::new(false), 0);
     let work = async {
         work.await;

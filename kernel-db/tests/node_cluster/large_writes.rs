@@ -1,4 +1,7 @@
-//! Transactions that spill to disk, lock whole tables and commit in several log entries.
+//! Transactions that spill to disk, and commit in several log entries.
+
+mod interrupted;
+mod neighbours;
 
 use kernel_db::node::Durability;
 use tokio_postgres::Client;
@@ -46,11 +49,11 @@ async fn a_large_transaction_reads_its_writes_and_commits_or_not_as_a_whole() {
         client.batch_execute(&script).await.unwrap();
         let by_index = format!("SELECT count(*) FROM t WHERE v = {}", round + 2);
         assert_eq!(query(&client, &by_index).await, "10000");
-        // Readers see the old rows, writers of the table wait, and other rows stay free.
+        // Readers see the old rows, writers of these rows wait, and other rows stay free.
         assert_eq!(query(&other, SUMMARY).await, before);
         query(&other, "UPDATE small SET n = n + 1 WHERE k = 2").await;
-        let insert = "SET lock_timeout = 50; INSERT INTO t VALUES (0, 0)";
-        assert_eq!(state(&other, insert).await, "55P03");
+        let update = "SET lock_timeout = 50; UPDATE t SET v = 0 WHERE k = 5000";
+        assert_eq!(state(&other, update).await, "55P03");
         client.batch_execute("COMMIT").await.unwrap();
         assert_eq!(query(&other, &by_index).await, "10000");
     }
@@ -89,27 +92,6 @@ async fn read_committed_sees_a_change_that_came_before_its_table_lock() {
     });
     query(&client, "COMMIT").await;
     assert_eq!(query(&other, SUMMARY).await, "10000 20099");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_gateway_that_is_killed_during_the_commit_leaves_all_rows_or_none() {
-    let (mut cluster, client) = start(Cluster::prepare(3, 3, 3, Durability::Fsync)).await;
-    client.batch_execute(LOAD).await.unwrap();
-    let other = cluster.connect(2).await;
-    for delay_ms in [30, 250] {
-        let client = cluster.connect(1).await;
-        cluster.ready(&client).await;
-        let update = "BEGIN; UPDATE small SET n = n + 1 WHERE k = 1; UPDATE t SET v = v + 1";
-        // An election on a slow machine takes the locks away, which is one more way to end.
-        let _ = client.batch_execute(update).await;
-        let commit = tokio::spawn(async move { client.simple_query("COMMIT").await.is_ok() });
-        tokio::time::sleep(std::time::Duration::from_millis(delay_ms)).await;
-        cluster.kill(1);
-        commit.await.unwrap();
-        let whole = "SELECT count(*) FROM t, small s WHERE s.k = 1 AND v = s.n + 1";
-        assert_eq!(eventually(&other, whole, |n| !n.is_empty()).await, "10000");
-        cluster.spawn(1);
-    }
 }
 
 /// Prints its figures with `--nocapture`.
