@@ -11,7 +11,10 @@ const GAPS_MAX: usize = 4096;
 
 /// Ranges `start..end` that neither overlap nor touch.
 #[derive(Debug, Default)]
-pub(crate) struct Gaps(BTreeMap<Vec<u8>, Vec<u8>>);
+pub(crate) struct Gaps {
+    ranges: BTreeMap<Vec<u8>, Vec<u8>>,
+    is_disabled: bool,
+}
 
 /// The smallest key above `key`.
 pub(crate) fn successor(key: &[u8]) -> Vec<u8> {
@@ -19,9 +22,17 @@ pub(crate) fn successor(key: &[u8]) -> Vec<u8> {
 }
 
 impl Gaps {
+    /// Gaps that stay empty.
+    pub(crate) fn disabled() -> Self {
+        Self {
+            is_disabled: true,
+            ..Self::default()
+        }
+    }
+
     /// The last gap that starts at or before `key`.
     fn at_or_before(&self, key: &[u8]) -> Option<(&Vec<u8>, &Vec<u8>)> {
-        self.0
+        self.ranges
             .range::<[u8], _>((Unbounded, Included(key)))
             .next_back()
     }
@@ -29,7 +40,7 @@ impl Gaps {
     /// Moves the end of `from..to` at which a scan begins past a gap. Returns false if there is none.
     pub(crate) fn skip(&self, from: &mut Vec<u8>, to: &mut Vec<u8>, reverse: bool) -> bool {
         if reverse {
-            let mut below = self.0.range::<[u8], _>((Unbounded, Excluded(&to[..])));
+            let mut below = self.ranges.range::<[u8], _>((Unbounded, Excluded(&to[..])));
             let gap = below.next_back().filter(|(_, end)| **end >= *to);
             gap.map(|(start, _)| to.clone_from(start)).is_some()
         } else {
@@ -40,25 +51,25 @@ impl Gaps {
 
     /// Records that `from..to` holds no row.
     pub(crate) fn add(&mut self, mut from: Vec<u8>, mut to: Vec<u8>) {
-        if from >= to {
+        if from >= to || self.is_disabled {
             return;
         }
         while let Some((start, end)) = self.at_or_before(&to).filter(|(_, end)| **end >= from) {
             let start = start.clone();
             to = to.max(end.clone());
-            self.0.remove(&start);
+            self.ranges.remove(&start);
             from = from.min(start);
         }
-        if self.0.len() >= GAPS_MAX {
-            self.0.clear();
+        if self.ranges.len() >= GAPS_MAX {
+            self.ranges.clear();
         }
-        self.0.insert(from, to);
+        self.ranges.insert(from, to);
     }
 
     /// Splits the gap around a row that is written.
     #[inline]
     pub(crate) fn note_put(&mut self, key: &[u8]) {
-        if !self.0.is_empty() {
+        if !self.ranges.is_empty() {
             self.split_at(key);
         }
     }
@@ -68,20 +79,20 @@ impl Gaps {
             return;
         };
         let (start, end) = (start.clone(), end.clone());
-        self.0.remove(&start);
+        self.ranges.remove(&start);
         self.add(start, key.to_vec());
         self.add(successor(key), end);
     }
 
     /// Forgets the gaps that meet `first..=last`.
     pub(crate) fn forget(&mut self, first: &[u8], last: &[u8]) {
-        self.0
+        self.ranges
             .retain(|start, end| &end[..] <= first || &start[..] > last);
     }
 
     /// Joins the gaps that a deleted row has kept apart.
     pub(crate) fn note_delete(&mut self, key: &[u8]) {
-        if self.0.is_empty() {
+        if self.ranges.is_empty() {
             return;
         }
         let next = successor(key);
@@ -99,7 +110,7 @@ mod tests {
     use super::*;
 
     fn ranges(gaps: &Gaps) -> Vec<(&[u8], &[u8])> {
-        gaps.0
+        gaps.ranges
             .iter()
             .map(|(start, end)| (&start[..], &end[..]))
             .collect()

@@ -388,7 +388,8 @@ pub trait StateStore: StateSnapshot + 'static {
     /// or below `applied_index` are skipped, so that a replay after a crash is harmless.
     ///
     /// The atomicity is that of a crash. A concurrent read of current rows may see any part of an
-    /// entry above `applied_index`.
+    /// entry above `applied_index`. But after a read has seen one of an entry's `ops`, later reads
+    /// see all of its sections and runs.
     fn apply(&self, entries: &[AppliedEntry]) -> Result<()>;
     /// As `apply`, for an event loop. It stops before the first entry that would wait for the disk
     /// or for another thread.

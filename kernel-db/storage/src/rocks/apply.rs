@@ -261,6 +261,8 @@ impl RocksState {
         meta: StateMeta,
     ) -> Result<()> {
         self.spill(writer)?;
+        // These rows bypass the recent changes, so a gap would hide them.
+        *self.write_recent().gaps() = Gaps::disabled();
         self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
         let mut batch = WriteBatch::default();
         let (mut pins, mut is_amended) = (None, false);
@@ -293,7 +295,6 @@ impl RocksState {
             self.retention.request_sweep();
         }
         self.reclaim.estimate().add_entries(entries);
-        // These rows bypass the recent changes, so gaps that were found meanwhile may be wrong.
         *self.write_recent().gaps() = Gaps::default();
         self.spilled.store(meta.applied_index, Ordering::SeqCst);
         writer.unflushed = true;
@@ -382,7 +383,6 @@ impl RocksState {
                 recent.learn(key, row);
             }
         }
-        self.apply_ops(entry.ts, &entry.ops)?;
         for section in &entry.sections {
             self.apply_ops(section.ts, &section.ops)?;
         }
@@ -392,6 +392,8 @@ impl RocksState {
                 self.apply_ops(run.ts, &run.to_ops())?;
             }
         }
+        // Last, because they delete the staged rows that the sections and runs were read from.
+        self.apply_ops(entry.ts, &entry.ops)?;
         keep_responses(&mut self.write_recent(), entry);
         Ok(())
     }

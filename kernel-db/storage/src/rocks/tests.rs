@@ -119,8 +119,10 @@ fn i8_nothing_of_an_entry_that_failed_half_way_reaches_the_disk() {
     let real = RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
     real.apply(&[busy_entry(1)]).unwrap();
     real.flush().unwrap();
-    // A section may drop no range: that is met when the entry's own rows are written.
+    // A section may drop no range. Apply meets it after it has written the rows of the first one.
     let mut entry = busy_entry(2);
+    let ops = std::mem::take(&mut entry.ops);
+    entry.sections.push(Section { ts: 2, ops });
     let (from, to) = (Bytes::from("0001"), Bytes::from("0002"));
     let ops = vec![Op::DeleteRange { from, to }];
     entry.sections.push(Section { ts: 2, ops });
