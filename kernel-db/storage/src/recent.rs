@@ -7,6 +7,8 @@
 //! What holds: `absent` rows are not in RocksDB; the history is in order of its ends: nearly as it comes, since entries
 //! are, and only changes of settled transactions are older than the entries that carry them.
 
+mod runs;
+
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -20,7 +22,7 @@ use super::recent_index::Chunks;
 use super::recent_rows::RecentRows;
 use super::rocks::reference::{is_reference, value_len};
 use super::rocks::sizes::Growth;
-use super::sorted_run::{SortedRun, SortedRuns};
+use super::sorted_run::{RunRow, SortedRuns};
 use super::state::{Ended, SESSION_RING, SessionRecord, Versioned, has_history};
 
 /// What a current row costs beside its bytes: key, value, timestamps, its share of tree nodes.
@@ -159,7 +161,7 @@ impl Recent {
         {
             return Some(slot.row.clone());
         }
-        self.runs.get(key).map(|row| Some(row.into()))
+        self.runs.get(key).map(RunRow::to_versioned)
     }
 
     /// True if a write of `key` needs no row from RocksDB.
@@ -192,14 +194,15 @@ impl Recent {
             }
             Entry::Occupied(mut slot) => std::mem::replace(&mut slot.get_mut().row, row),
             Entry::Vacant(slot) => {
-                let old = match (self.runs.get(key), stored) {
-                    (Some(in_run), _) => Some(in_run.into()),
+                let in_run = self.runs.get(key);
+                let old = match (in_run, stored) {
+                    (Some(in_run), _) => in_run.to_versioned(),
                     (None, Some(old)) => old.inspect(|old| {
                         self.superseded.add(key, old, history && has_history(key));
                     }),
                     (None, None) => return false,
                 };
-                let absent = old.is_none();
+                let absent = old.is_none() && in_run.is_none();
                 if row.is_some() || !absent {
                     slot.insert(Slot { row, absent });
                     self.bytes += ROW_OVERHEAD;
@@ -236,27 +239,6 @@ impl Recent {
                 _ => self.history.push(past),
             }
         }
-        true
-    }
-
-    /// Returns false, and does nothing, if other recent rows or deletions are in the run's range.
-    pub(super) fn add_run(&mut self, run: &SortedRun) -> bool {
-        let (first, last) = run.bounds();
-        let mut singles = self
-            .current
-            .range(SortKey::copy(first)..=SortKey::copy(last));
-        if singles.next().is_some() || !self.runs.add(run) {
-            return false;
-        }
-        self.bytes += run.memory();
-        self.gaps().forget(first, last);
-        let sizes = || run.rows().map(|row| row.key.len() + row.value.len());
-        let largest = &mut self.superseded.largest_row_bytes;
-        *largest = sizes().fold(*largest as usize, usize::max) as u64;
-        self.grow(
-            first,
-            sizes().map(|size| size + TIMESTAMP_BYTES).sum::<usize>() as i64,
-        );
         true
     }
 

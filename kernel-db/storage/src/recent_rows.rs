@@ -32,7 +32,7 @@ impl<'r> RecentRow<'r> {
     pub fn version(self) -> Option<(u64, &'r [u8])> {
         match self {
             Self::Single(_, row) => row.map(|row| (row.ts, &row.value[..])),
-            Self::InRun(row) => Some((row.ts, row.value)),
+            Self::InRun(row) => Some((row.ts, row.value?)),
         }
     }
 
@@ -40,16 +40,11 @@ impl<'r> RecentRow<'r> {
     pub fn to_row(self) -> Option<(Bytes, Versioned)> {
         match self {
             Self::Single(key, row) => row.map(|row| (key.clone(), row.clone())),
-            Self::InRun(row) => Some((Bytes::copy_from_slice(row.key), row.into())),
+            Self::InRun(row) => {
+                let version = row.to_versioned()?;
+                Some((Bytes::copy_from_slice(row.key), version))
+            }
         }
-    }
-}
-
-impl From<RunRow<'_>> for Versioned {
-    /// A copy, so that a cached row does not keep its whole run in memory.
-    fn from(row: RunRow<'_>) -> Self {
-        let (ts, value) = (row.ts, Bytes::copy_from_slice(row.value));
-        Self { ts, value }
     }
 }
 

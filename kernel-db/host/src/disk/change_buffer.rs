@@ -336,9 +336,11 @@ fn encode(entry: &AppliedEntry, out: &mut Vec<u8>) -> Bytes {
         }
     }
     for row in entry.runs.iter().flat_map(|run| run.rows()) {
-        let (key, value) = (row.key, row.value);
-        if may_be_restored(key) {
-            append(row.ts, Change::Put { key, value });
+        let key = row.key;
+        match row.value {
+            _ if !may_be_restored(key) => {}
+            Some(value) => append(row.ts, Change::Put { key, value }),
+            None => append(row.ts, Change::Delete { key }),
         }
     }
     Bytes::copy_from_slice(out)

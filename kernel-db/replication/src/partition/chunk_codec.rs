@@ -117,7 +117,7 @@ impl OpenChunk {
     }
 }
 
-/// The chunk as a run that commits at `ts`. None unless all its writes add small rows.
+/// The chunk as a run that commits at `ts`. None if it has a large value or a link.
 pub(super) fn sorted_run(chunk: &Bytes, ts: u64) -> Option<SortedRun> {
     let offsets = |part: &[u8]| {
         let start = part.as_ptr().addr() - chunk.as_ptr().addr();
@@ -126,14 +126,18 @@ pub(super) fn sorted_run(chunk: &Bytes, ts: u64) -> Option<SortedRun> {
     let (mut rows, mut rest) = (Vec::new(), &chunk[..]);
     while let Some((write, after)) = field(rest, CHUNK_WRITE) {
         let (key, write) = field(write, WRITE_KEY)?;
-        let (value, WRITE_IS_FRESH) = field(write, WRITE_VALUE)? else {
-            return None;
+        let (value, flag) = match field(write, WRITE_VALUE) {
+            Some((value, _)) if Link::of(value).is_some() => return None,
+            Some((value, flag)) => (Some(offsets(value)?), flag),
+            None => (None, write),
         };
-        if Link::of(value).is_some() {
-            return None;
-        }
-        let (key, value) = (offsets(key)?, offsets(value)?);
-        rows.push(RowOffsets { key, value });
+        let fresh = match flag {
+            WRITE_IS_FRESH => true,
+            [] => false,
+            _ => return None,
+        };
+        let key = offsets(key)?;
+        rows.push(RowOffsets { key, value, fresh });
         rest = after;
     }
     let (_, []) = field(rest, bytes_field(CHUNK_SPAN_NUMBER))? else {
@@ -198,12 +202,17 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_an_overwrite_or_a_large_value_is_in_no_run() {
-        for (length, fresh) in [(None, true), (Some(1), false), (Some(5000), true)] {
+    fn a_run_holds_deletions_and_overwrites_but_no_large_value() {
+        for (length, fresh) in [(None, true), (None, false), (Some(0), false), (Some(5000), true)] {
             let mut writes = [write(20_000, 1), write(20_000, 2)];
             (writes[1].value, writes[1].fresh) = (length.map(|n| vec![7; n].into()), fresh);
             let chunk = encode(&writes).remove(0);
-            assert!(sorted_run(&chunk, 5).is_none());
+            let run = sorted_run(&chunk, 5);
+            assert_eq!(run.is_none(), length == Some(5000));
+            if let Some(run) = run {
+                let values = writes.iter().map(|write| write.value.as_deref());
+                assert!(run.rows().map(|row| row.value).eq(values));
+            }
             assert_eq!(Chunk::of_row(chunk).unwrap().writes, writes);
         }
     }

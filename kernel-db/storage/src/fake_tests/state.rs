@@ -1,6 +1,6 @@
 //! The RocksDB state store against its in-memory fake.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use bytes::Bytes;
@@ -293,24 +293,36 @@ impl StateStores {
     }
 }
 
-/// Moves the entry's new rows into a sorted run, if they can be one.
+/// Moves the entry's changes into a sorted run, if they can be one.
 fn gather_run(entry: &mut AppliedEntry) {
-    let new_row = |op: &Op| match op {
-        Op::Put { key, value, fresh } if *fresh => Some([key.clone(), value.clone()]),
-        _ => None,
-    };
-    let (mut data, mut rows) = (Vec::new(), Vec::new());
-    for row in BTreeSet::from_iter(entry.ops.iter().filter_map(new_row)) {
-        let [key, value] = row.map(|bytes| {
-            data.extend_from_slice(&bytes);
-            (data.len() - bytes.len()) as u32..data.len() as u32
-        });
-        rows.push(RowOffsets { key, value });
-    }
-    if let Some(run) = SortedRun::new(entry.ts - 5, data.into(), rows) {
-        entry.ops.retain(|op| new_row(op).is_none());
+    if let Some(run) = sorted_run(entry.ts - 5, &entry.ops) {
+        entry.ops.clear();
         entry.runs.push(run);
     }
+}
+
+/// Puts and deletions of different keys, in any order, as a run.
+pub(crate) fn sorted_run(ts: u64, ops: &[Op]) -> Option<SortedRun> {
+    let mut data = Vec::new();
+    let mut append = |bytes: &Bytes| {
+        data.extend_from_slice(bytes);
+        (data.len() - bytes.len()) as u32..data.len() as u32
+    };
+    let mut rows = BTreeMap::new();
+    for op in ops {
+        let (key, value, fresh) = match op {
+            Op::Put { key, value, fresh } => (key, Some(value), *fresh),
+            Op::Delete { key } => (key, None, false),
+            Op::DeleteRange { .. } => return None,
+        };
+        let offsets = RowOffsets {
+            key: append(key),
+            value: value.map(&mut append),
+            fresh,
+        };
+        rows.insert(key, offsets);
+    }
+    SortedRun::new(ts, data.into(), rows.into_values().collect())
 }
 
 /// All rows of a range at `ts`, read in batches.

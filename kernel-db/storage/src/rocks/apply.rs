@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rocksdb::WriteBatch;
 
 use super::keys::{FORGETFUL, PINS, rocks_error};
-use super::rows::{read_row, read_rows};
+use super::rows::{read_ascending, read_row, read_rows};
 use super::shared::BLOB_BYTES_MIN;
 use super::values::VALUE_BYTES_MIN;
 use super::write::{NextRun, apply_rare, is_rare, spill_as_batch, spill_as_file, write};
@@ -16,6 +16,7 @@ use crate::gaps::Gaps;
 use crate::pins::{Amendment, PINS_KEY, Pins};
 use crate::recent::Recent;
 use crate::segments::SegmentFiles;
+use crate::sorted_run::SortedRun;
 use crate::state::{AppliedEntry, Op, StateMeta, StateStore, Versioned, has_history};
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::is_journal_key;
@@ -387,14 +388,29 @@ impl RocksState {
             self.apply_ops(section.ts, &section.ops)?;
         }
         for run in &entry.runs {
-            // New rows leave no history, whether or not the store keeps one.
-            if !self.write_recent().add_run(run) {
-                self.apply_ops(run.ts, &run.to_ops())?;
-            }
+            self.apply_run(run)?;
         }
         // Last, because they delete the staged rows that the sections and runs were read from.
         self.apply_ops(entry.ts, &entry.ops)?;
         keep_responses(&mut self.write_recent(), entry);
+        Ok(())
+    }
+
+    fn apply_run(&self, run: &SortedRun) -> Result<()> {
+        let plan = self.read_recent().plan_run(run);
+        let Some(mut plan) = plan else {
+            return self.apply_ops(run.ts, &run.to_ops());
+        };
+        let unread = std::mem::take(&mut plan.unread);
+        let lookups = read_ascending(&self.db, &unread, |key, row| plan.add_stored(key, row))?;
+        self.shared.count_lookups(lookups);
+        let mut recent = self.write_recent();
+        let history = self.keeps_history();
+        // New rows leave no history, whether or not the store keeps one.
+        if !history && plan.replaces_rows() {
+            self.forgotten.fetch_max(run.ts, Ordering::SeqCst);
+        }
+        recent.add_run(plan, history);
         Ok(())
     }
 
@@ -421,7 +437,7 @@ impl RocksState {
             }
             self.shared.count_lookups(unread.len());
             // Without the lock: readers on the event loop would wait for the disk.
-            let stored = read_rows(&self.db, unread.iter().map(|(key, _)| *key))?;
+            let stored = read_rows(&self.db, unread.iter().map(|(key, _)| &key[..]))?;
             let mut recent = self.write_recent();
             for ((key, value), stored) in unread.into_iter().zip(stored) {
                 recent.write(key, value, (ts, history), Some(stored));

@@ -131,7 +131,8 @@ pub(super) fn run_records(
     let Some(latest) = versions.iter().map(|past| past.end).max() else {
         return Ok(());
     };
-    versions.sort_unstable_by(|a, b| (&a.key, a.end).cmp(&(&b.key, b.end)));
+    // The stable sort only merges stretches that are in order, as those of a large commit are.
+    versions.sort_by(|a, b| (&a.key, a.end).cmp(&(&b.key, b.end)));
     versions.dedup_by(|a, b| (a.end, &a.key) == (b.end, &b.key));
     let (run, mut page, mut previous) = (RunId(latest, index), Vec::new(), None);
     for (number, past) in (1..).zip(&versions) {
