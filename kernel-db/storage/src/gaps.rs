@@ -1,8 +1,9 @@
 //! Key ranges that are known to hold no row.
 //!
 //! A queue deletes rows at the head of a range and then reads that head again. Until compaction,
-//! each read would step over all rows deleted so far. A scan that has done so records the range as
-//! a gap, and later scans seek past it. Gaps are a cache: forgetting one only costs time.
+//! each read would step over all rows deleted so far, and so would each scan after a mass delete. A
+//! scan that has done so records the range as a gap, and later scans seek past it. Gaps are a cache:
+//! forgetting one only costs time.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -37,15 +38,27 @@ impl Gaps {
             .next_back()
     }
 
-    /// Moves the end of `from..to` at which a scan begins past a gap. Returns false if there is none.
-    pub(crate) fn skip(&self, from: &mut Vec<u8>, to: &mut Vec<u8>, reverse: bool) -> bool {
+    /// Moves the end of `from..to` at which a scan begins past a gap, if it is in one.
+    pub(crate) fn skip(&self, from: &mut Vec<u8>, to: &mut Vec<u8>, reverse: bool) {
         if reverse {
             let mut below = self.ranges.range::<[u8], _>((Unbounded, Excluded(&to[..])));
-            let gap = below.next_back().filter(|(_, end)| **end >= *to);
-            gap.map(|(start, _)| to.clone_from(start)).is_some()
+            if let Some((start, _)) = below.next_back().filter(|(_, end)| **end >= *to) {
+                to.clone_from(start);
+            }
+        } else if let Some((_, end)) = self.at_or_before(from).filter(|(_, end)| **end > *from) {
+            from.clone_from(end);
+        }
+    }
+
+    /// The near end of the first gap in `from..to`, which does not begin in a gap.
+    pub(crate) fn next_edge(&self, from: &[u8], to: &[u8], reverse: bool) -> Option<Vec<u8>> {
+        if reverse {
+            let mut below = self.ranges.range::<[u8], _>((Unbounded, Excluded(to)));
+            let (_, end) = below.next_back()?;
+            (&end[..] > from).then(|| end.clone())
         } else {
-            let gap = self.at_or_before(from).filter(|(_, end)| **end > *from);
-            gap.map(|(_, end)| from.clone_from(end)).is_some()
+            let mut within = self.ranges.range::<[u8], _>((Included(from), Excluded(to)));
+            within.next().map(|(start, _)| start.clone())
         }
     }
 
@@ -82,6 +95,10 @@ impl Gaps {
         self.ranges.remove(&start);
         self.add(start, key.to_vec());
         self.add(successor(key), end);
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.ranges.clear();
     }
 
     /// Forgets the gaps that meet `first..=last`.
@@ -130,13 +147,15 @@ mod tests {
 
         let skipped = |from: &[u8], to: &[u8], reverse| {
             let (mut from, mut to) = (from.to_vec(), to.to_vec());
-            gaps.skip(&mut from, &mut to, reverse).then_some((from, to))
+            gaps.skip(&mut from, &mut to, reverse);
+            [from, to]
         };
-        assert_eq!(skipped(b"b", b"z", false), Some((b"f".into(), b"z".into())));
-        assert_eq!(skipped(b"a", b"f", true), Some((b"a".into(), b"b".into())));
-        assert_eq!(
-            skipped(b"f", b"z", false).or(skipped(b"a", b"b", true)),
-            None
-        );
+        assert_eq!(skipped(b"b", b"z", false), [b"f", b"z"]);
+        assert_eq!(skipped(b"a", b"f", true), [b"a", b"b"]);
+        assert_eq!(skipped(b"f", b"z", false), [b"f", b"z"]);
+        assert_eq!(skipped(b"a", b"b", true), [b"a", b"b"]);
+        assert_eq!(gaps.next_edge(b"a", b"z", false), Some(b"b".into()));
+        assert_eq!(gaps.next_edge(b"a", b"z", true), Some(b"f".into()));
+        assert_eq!(gaps.next_edge(b"f", b"z", true), None);
     }
 }

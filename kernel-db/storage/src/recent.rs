@@ -97,6 +97,8 @@ pub(super) struct Recent {
     chunks: Chunks,
     /// The size of the values in segments that were overwritten or deleted.
     released_bytes: u64,
+    /// About how many deletions a flush would give to RocksDB.
+    deletions: u64,
     /// By session and place in its ring.
     sessions: HashMap<(u128, u64), (u64, Bytes)>,
     /// By session, the lowest id in `sessions` that may still have its response.
@@ -125,6 +127,10 @@ impl Recent {
 
     pub(super) fn released_bytes(&self) -> u64 {
         self.released_bytes
+    }
+
+    pub(super) fn deletions(&self) -> u64 {
+        self.deletions
     }
 
     pub(super) fn growth(&self) -> &Growth {
@@ -192,7 +198,10 @@ impl Recent {
                 }
                 gone
             }
-            Entry::Occupied(mut slot) => std::mem::replace(&mut slot.get_mut().row, row),
+            Entry::Occupied(mut slot) => {
+                self.deletions += u64::from(row.is_none());
+                std::mem::replace(&mut slot.get_mut().row, row)
+            }
             Entry::Vacant(slot) => {
                 let in_run = self.runs.get(key);
                 let old = match (in_run, stored) {
@@ -204,6 +213,7 @@ impl Recent {
                 };
                 let absent = old.is_none() && in_run.is_none();
                 if row.is_some() || !absent {
+                    self.deletions += u64::from(row.is_none());
                     slot.insert(Slot { row, absent });
                     self.bytes += ROW_OVERHEAD;
                 }

@@ -13,17 +13,19 @@ use crate::state::Versioned;
 
 /// A current row, or its deletion.
 #[derive(Clone, Copy)]
-pub(crate) enum RecentRow<'r> {
+pub(crate) enum CurrentRow<'r> {
     Single(&'r Bytes, Option<&'r Versioned>),
     InRun(RunRow<'r>),
+    /// In RocksDB. [`RecentRows`] has none of these.
+    Stored(RunRow<'r>),
 }
 
-impl<'r> RecentRow<'r> {
+impl<'r> CurrentRow<'r> {
     #[inline]
     pub fn key(self) -> &'r [u8] {
         match self {
             Self::Single(key, _) => key,
-            Self::InRun(row) => row.key,
+            Self::InRun(row) | Self::Stored(row) => row.key,
         }
     }
 
@@ -32,7 +34,7 @@ impl<'r> RecentRow<'r> {
     pub fn version(self) -> Option<(u64, &'r [u8])> {
         match self {
             Self::Single(_, row) => row.map(|row| (row.ts, &row.value[..])),
-            Self::InRun(row) => Some((row.ts, row.value?)),
+            Self::InRun(row) | Self::Stored(row) => Some((row.ts, row.value?)),
         }
     }
 
@@ -40,7 +42,7 @@ impl<'r> RecentRow<'r> {
     pub fn to_row(self) -> Option<(Bytes, Versioned)> {
         match self {
             Self::Single(key, row) => row.map(|row| (key.clone(), row.clone())),
-            Self::InRun(row) => {
+            Self::InRun(row) | Self::Stored(row) => {
                 let version = row.to_versioned()?;
                 Some((Bytes::copy_from_slice(row.key), version))
             }
@@ -51,7 +53,7 @@ impl<'r> RecentRow<'r> {
 pub(crate) struct RecentRows<'r> {
     singles: Range<'r, SortKey, Slot>,
     /// A single change that waits for earlier rows of the runs.
-    waiting: Option<RecentRow<'r>>,
+    waiting: Option<CurrentRow<'r>>,
     /// In the direction of the walk.
     runs: Option<Peekable<RunRows<'r>>>,
     reverse: bool,
@@ -72,18 +74,18 @@ impl<'r> RecentRows<'r> {
     }
 
     #[inline]
-    fn next_single(&mut self) -> Option<RecentRow<'r>> {
+    fn next_single(&mut self) -> Option<CurrentRow<'r>> {
         let (key, slot) = if self.reverse {
             self.singles.next_back()?
         } else {
             self.singles.next()?
         };
-        Some(RecentRow::Single(key.bytes(), slot.row.as_ref()))
+        Some(CurrentRow::Single(key.bytes(), slot.row.as_ref()))
     }
 }
 
 impl<'r> Iterator for RecentRows<'r> {
-    type Item = RecentRow<'r>;
+    type Item = CurrentRow<'r>;
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
@@ -102,6 +104,6 @@ impl<'r> Iterator for RecentRows<'r> {
             return single;
         }
         self.waiting = single;
-        in_run.map(RecentRow::InRun)
+        in_run.map(CurrentRow::InRun)
     }
 }

@@ -58,7 +58,12 @@ impl SortedRun {
     pub fn new(ts: u64, data: Bytes, rows: Vec<RowOffsets>) -> Option<Self> {
         let part = 0..rows.len();
         let rows = (!rows.is_empty()).then(|| rows.into())?;
-        let run = Self { ts, data, rows, part };
+        let run = Self {
+            ts,
+            data,
+            rows,
+            part,
+        };
         let is_small = |row: RunRow<'_>| row.value.is_none_or(|v| v.len() < VALUE_BYTES_MIN);
         let (first, last) = run.bounds();
         let suits = has_history(first)
@@ -166,7 +171,10 @@ impl SortedRuns {
 
     fn insert(&mut self, run: &SortedRun, part: Range<usize>) {
         if !part.is_empty() {
-            let run = SortedRun { part, ..run.clone() };
+            let run = SortedRun {
+                part,
+                ..run.clone()
+            };
             self.0.insert(run.share(run.bounds().0), run);
         }
     }

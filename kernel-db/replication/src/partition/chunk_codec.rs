@@ -203,7 +203,12 @@ mod tests {
 
     #[test]
     fn a_run_holds_deletions_and_overwrites_but_no_large_value() {
-        for (length, fresh) in [(None, true), (None, false), (Some(0), false), (Some(5000), true)] {
+        for (length, fresh) in [
+            (None, true),
+            (None, false),
+            (Some(0), false),
+            (Some(5000), true),
+        ] {
             let mut writes = [write(20_000, 1), write(20_000, 2)];
             (writes[1].value, writes[1].fresh) = (length.map(|n| vec![7; n].into()), fresh);
             let chunk = encode(&writes).remove(0);

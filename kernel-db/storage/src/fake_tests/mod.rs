@@ -14,7 +14,7 @@ use super::format::Identity;
 use super::memory::MemLog;
 use super::rocks::{RocksShared, RocksState};
 use super::{LogStore, LogWrite};
-pub(super) use state::ended;
+pub(super) use state::{ended, sorted_run};
 
 pub(super) const IDENTITY: Identity = Identity {
     cluster: 42,

@@ -12,7 +12,7 @@ use kernel_base::sort_key::SortKey;
 
 use super::{PAST_OVERHEAD, Past, ROW_OVERHEAD, Recent, Slot, TIMESTAMP_BYTES};
 use crate::gaps::successor;
-use crate::recent_rows::RecentRow;
+use crate::recent_rows::CurrentRow;
 use crate::rocks::reference::{is_reference, value_len};
 use crate::sorted_run::SortedRun;
 use crate::state::Versioned;
@@ -81,7 +81,7 @@ impl Recent {
         for (row, fresh) in run.writes() {
             while let Some(other) = others.next_if(|other| other.key() < row.key) {
                 singles_left = singles_left.checked_sub(1)?;
-                if let RecentRow::InRun(other) = other {
+                if let CurrentRow::InRun(other) = other {
                     let slot = Slot {
                         row: other.to_versioned(),
                         absent: false,
@@ -93,7 +93,7 @@ impl Recent {
                 plan.unread.extend((!fresh).then_some(row.key));
                 continue;
             };
-            if let RecentRow::Single(key, _) = old {
+            if let CurrentRow::Single(key, _) = old {
                 singles_left = singles_left.checked_sub(1)?;
                 plan.overwritten.push(SortKey::new(key.clone()));
             }
@@ -129,6 +129,7 @@ impl Recent {
         let mut growth = 0;
         for row in plan.run.rows() {
             let Some(value) = row.value else {
+                self.deletions += 1;
                 continue;
             };
             let bytes = row.key.len() + value.len();

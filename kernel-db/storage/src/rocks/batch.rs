@@ -3,16 +3,13 @@
 //! As in `past.rs`, the current rows are read first and the history last, and the lock of the
 //! recent changes is held for short pieces only.
 
-use std::cmp::Ordering;
-
 use super::RocksState;
 use super::amended::Amendments;
-use super::keys::{be_u64, current_bounds, rocks_error};
 use super::past::AsOf;
 use super::reference::{head_of, is_reference};
-use super::rows::page_bounds;
+use super::walk::{Page, Walk};
 use crate::gaps::successor;
-use crate::recent_rows::RecentRow;
+use crate::recent_rows::CurrentRow;
 use kernel_base::error::Result;
 use kernel_base::pushdown::RowBatch;
 
@@ -83,52 +80,23 @@ impl RocksState {
         batch: &mut RowBatch,
         was_stored: &mut bool,
     ) -> Result<Option<Vec<u8>>> {
-        if from >= to {
-            return Ok(None);
-        }
-        // The lock comes first: the iterator then sees what a flush takes out of the recent changes.
-        let recent = self.read_recent();
         // Close bounds cost a walk over recent keys, and pay only among them. Without them RocksDB
         // may pass a run of deleted rows, but only once: the next piece then has close bounds.
-        let bounds = match std::mem::replace(was_stored, true) {
-            true => current_bounds(from, to),
-            false => page_bounds(&recent, (from, to), false, keys, ts),
-        };
-        let mut stored = self.db.raw_iterator_opt(bounds);
-        stored.seek_to_first();
-        let mut slots = recent.range(from, to, false);
-        let (mut slot, mut left) = (slots.next(), keys);
-        loop {
-            let head = stored.item().map(|(key, row)| (&key[1..], row));
-            let (order, key) = match (head, slot.map(RecentRow::key)) {
-                (Some((key, _)), None) => (Ordering::Less, key),
-                (Some((key, _)), Some(newer)) => match key.cmp(newer) {
-                    Ordering::Less => (Ordering::Less, key),
-                    order => (order, newer),
-                },
-                (None, Some(newer)) => (Ordering::Greater, newer),
-                (None, None) => return stored.status().map(|()| None).map_err(rocks_error),
-            };
-            if order.is_ge() {
-                let row = slot.and_then(RecentRow::version);
-                if let Some((_, value)) = row.filter(|(written, _)| *written <= ts) {
-                    self.push(batch, key, value)?;
-                }
-                (slot, *was_stored) = (slots.next(), false);
-            } else if let Some((_, row)) = head
-                && be_u64(row, 0)? <= ts
-            {
-                self.push(batch, key, &row[8..])?;
+        let page = (!std::mem::replace(was_stored, true)).then_some(Page { rows: keys, ts });
+        let mut left = keys;
+        let mut resume = None;
+        Walk::new(self, &self.read_recent(), (from, to), false, page).run(|row| {
+            if let Some((_, value)) = row.version().filter(|(written, _)| *written <= ts) {
+                self.push(batch, row.key(), value)?;
             }
+            *was_stored &= matches!(row, CurrentRow::Stored(_));
             left -= 1;
             if left == 0 || batch.bytes() >= BATCH_BYTES {
-                stored.status().map_err(rocks_error)?;
-                return Ok(Some(successor(key)));
+                resume = Some(successor(row.key()));
             }
-            if order.is_le() {
-                stored.next();
-            }
-        }
+            Ok(resume.is_none())
+        })?;
+        Ok(resume)
     }
 
     #[inline]

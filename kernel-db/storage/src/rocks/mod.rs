@@ -32,6 +32,8 @@ mod released;
 #[cfg(test)]
 mod released_tests;
 mod rows;
+#[cfg(test)]
+mod run_tests;
 mod runs;
 mod scrub;
 mod sessions;
@@ -42,6 +44,7 @@ mod sweep;
 mod tests;
 mod torn_blobs;
 mod values;
+mod walk;
 pub(crate) mod write;
 
 use std::path::{Path, PathBuf};
@@ -53,18 +56,18 @@ use rocksdb::{DB, ReadOptions, ReadTier, WriteBatch};
 
 use self::expiry::Retention;
 use self::keys::{
-    FORGETFUL, META, WATERMARK, be_u64, current_bounds, decode_meta, evicted_key, read_meta,
-    rocks_error, session_key,
+    FORGETFUL, META, WATERMARK, be_u64, decode_meta, evicted_key, read_meta, rocks_error,
+    session_key,
 };
 use self::reclaim::Reclaim;
 use self::reference::{is_reference, value_len};
-use self::rows::{Merged, scan};
 pub use self::scrub::{RowsDigest, ScrubStep};
 use self::sessions::{complete_newest, note, read_newest};
 pub use self::shared::RocksShared;
 use self::sweep::Sweeps;
 pub(crate) use self::values::VALUE_BYTES_MIN;
 use self::values::Values;
+use self::walk::{Page, Walk};
 use self::write::write;
 use crate::column_cache::Watches;
 use crate::format::{Identity, open_directory};
@@ -286,8 +289,14 @@ impl StateSnapshot for RocksState {
                 out.append(&mut self.read_past(keys, reverse, limit, (ts, reading.is_brief))?);
             } else {
                 self.shared.count_lookups(1);
-                // The lock comes first: what a spill takes out of the recent changes is then in what the iterator sees.
-                scan(&self.db, &self.read_recent(), keys, reverse, limit, out)?;
+                let page = Page {
+                    rows: limit,
+                    ts: u64::MAX,
+                };
+                Walk::new(self, &self.read_recent(), keys, reverse, Some(page)).run(|row| {
+                    out.extend(row.to_row());
+                    Ok(out.len() - start < limit)
+                })?;
             }
             let mut rows = out[start..].iter_mut();
             rows.try_for_each(|(_, row)| self.values.resolve_as(&mut row.value, reading.heads))
@@ -315,20 +324,21 @@ impl StateSnapshot for RocksState {
     ) -> Result<Option<Vec<(Bytes, Versioned)>>> {
         self.shared.count_lookups(1);
         self.values.reading(|| {
-            let recent = self.read_recent();
-            let stored = self.db.raw_iterator_opt(current_bounds(from, to));
-            let mut merged = Merged::start(stored, &recent, from, to, false);
             let (mut rows, mut bytes, mut loaded) = (Vec::new(), 0, 0);
-            while let Some((key, row)) = merged.next()? {
-                bytes += key.len() + value_len(&row.value);
-                loaded += usize::from(is_reference(&row.value)) * value_len(&row.value);
-                if rows.len() == rows_max || bytes > bytes_max || loaded > LOADED_BYTES_MAX {
-                    return Ok(None);
+            let mut fits = true;
+            Walk::new(self, &self.read_recent(), (from, to), false, None).run(|row| {
+                if let Some((key, row)) = row.to_row() {
+                    bytes += key.len() + value_len(&row.value);
+                    loaded += usize::from(is_reference(&row.value)) * value_len(&row.value);
+                    fits =
+                        rows.len() < rows_max && bytes <= bytes_max && loaded <= LOADED_BYTES_MAX;
+                    rows.push((key, row));
                 }
-                rows.push((key, row));
+                Ok(fits)
+            })?;
+            if !fits {
+                return Ok(None);
             }
-            drop(merged);
-            drop(recent);
             rows.iter_mut()
                 .try_for_each(|(_, row)| self.values.resolve(&mut row.value))?;
             Ok(Some(rows))
@@ -469,7 +479,7 @@ impl StateStore for RocksState {
     }
 
     fn newest_requests(&self) -> Result<Vec<(u128, u64)>> {
-        // As in `scan`: the lock comes first.
+        // As in a `Walk`: the lock comes first.
         let recent = self.read_recent();
         let mut newest = read_newest(&self.db)?;
         for (&(session, _), &(number, _)) in recent.replies() {

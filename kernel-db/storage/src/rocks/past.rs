@@ -12,8 +12,9 @@ use bytes::Bytes;
 use super::RocksState;
 use super::keys::be_u64;
 use super::reference::value_len;
-use super::rows::{Merged, page_bounds, read_row};
+use super::rows::read_row;
 use super::runs::{self, Stored};
+use super::walk::{Page, Walk};
 use crate::gaps::successor;
 use crate::recent::Past;
 use crate::state::{Ended, KEYS_END, Versioned, cursor_key};
@@ -313,36 +314,34 @@ impl RocksState {
     /// Current rows that were there at the time. Where none is newer, as in a read of what is newest, they are of one moment.
     fn add_current(&self, as_of: &mut AsOf<'_>) -> Result<()> {
         let (mut from, mut to) = (as_of.from.to_vec(), as_of.to.to_vec());
-        while from < to {
-            // The lock comes first, as in `scan`.
-            let recent = self.read_recent();
-            let bounds = page_bounds(&recent, (&from, &to), as_of.reverse, as_of.limit, as_of.ts);
-            let stored = self.db.raw_iterator_opt(bounds);
-            let mut rows = Merged::start(stored, &recent, &from, &to, as_of.reverse);
+        let page = Page {
+            rows: as_of.limit,
+            ts: as_of.ts,
+        };
+        loop {
             let mut newer = 0;
-            let last = loop {
-                match rows.next()? {
-                    None => return Ok(()),
-                    Some((key, row)) if row.ts <= as_of.ts => {
-                        as_of.current.push((key, row));
-                        if as_of.current.len() == as_of.limit {
-                            as_of.edge = as_of.current.last().map(|(key, _)| key.clone());
-                            return Ok(());
-                        }
-                    }
-                    Some((key, _)) => {
+            let mut paused_at = None;
+            let recent = self.read_recent();
+            Walk::new(self, &recent, (&from, &to), as_of.reverse, Some(page)).run(|row| {
+                match row.version() {
+                    None => {}
+                    Some((written, _)) if written <= page.ts => as_of.current.extend(row.to_row()),
+                    Some(_) => {
                         newer += 1;
                         as_of.pass()?;
-                        if newer == LOCK_ROWS {
-                            break key;
-                        }
+                        paused_at = (newer == LOCK_ROWS).then(|| row.key().to_vec());
                     }
                 }
-            };
-            match as_of.reverse {
-                true => to = last.to_vec(),
-                false => from = [&last[..], &[0]].concat(),
+                Ok(paused_at.is_none() && as_of.current.len() < page.rows)
+            })?;
+            match paused_at {
+                Some(key) if as_of.reverse => to = key,
+                Some(key) => from = successor(&key),
+                None => break,
             }
+        }
+        if as_of.current.len() == as_of.limit {
+            as_of.edge = as_of.current.last().map(|(key, _)| key.clone());
         }
         Ok(())
     }

@@ -10,7 +10,11 @@
 //! 1. The first copies no blobs. It deletes the blob files that hold only garbage.
 //! 2. The second copies the live blobs, if partly dead blob files still waste a tenth of the store.
 //!
-//! Nothing here takes the writer's lock, so apply continues. A crash at any point loses only the
+//! Deleted rows also cost each scan time, although the history still needs their space. A store
+//! that scans have found [gaps](crate::gaps) in is therefore compacted as soon as it has many
+//! deletions for its size.
+//!
+//! No compaction holds the writer's lock, so apply continues. A crash at any point loses only the
 //! work done so far.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -22,6 +26,7 @@ use super::garbage::{Estimate, Scan};
 use super::keys::rocks_error;
 use super::shared::BLOB_GC_AGE_CUTOFF;
 use crate::files::require_free_bytes;
+use crate::state::StateStore;
 use kernel_base::error::{Error, Result};
 
 /// A store is compacted when one part in this many is garbage.
@@ -31,6 +36,13 @@ const GARBAGE_BYTES_MIN: u64 = 256 << 10;
 /// A store may also keep as much garbage as it writes in this many seconds. A busy store is thus
 /// left to RocksDB's own compactions, and a trickle of writes delays nothing.
 const WRITE_SECONDS: f64 = 600.0;
+
+/// Fewer deleted rows are never worth a compaction for the scans' sake.
+const DELETIONS_MIN: u64 = 16_384;
+/// Such a compaction rewrites at most this many records for each deletion that it removes.
+const RECORDS_PER_DELETION: u64 = 8;
+/// A compaction spends as much on this many bytes as on one record.
+const BYTES_PER_RECORD: u64 = 512;
 
 const SORTED_BYTES: &str = "rocksdb.live-sst-files-size";
 pub(super) const BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
@@ -46,6 +58,8 @@ pub(super) struct Reclaim {
     previous: Mutex<Pass>,
     cancelled: AtomicBool,
     compacting: AtomicBool,
+    /// A scan has recorded a gap since the previous pass.
+    has_gaps: AtomicBool,
 }
 
 struct Pass {
@@ -65,6 +79,7 @@ impl Reclaim {
             }),
             cancelled: AtomicBool::new(false),
             compacting: AtomicBool::new(false),
+            has_gaps: AtomicBool::new(false),
         }
     }
 
@@ -84,6 +99,10 @@ impl Reclaim {
             )),
             false => Ok(()),
         }
+    }
+
+    pub(super) fn note_gap(&self) {
+        self.has_gaps.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn wrote(&self, bytes: usize) {
@@ -112,8 +131,33 @@ impl RocksState {
             self.reclaim.estimate().add_bytes(u64::MAX);
             self.sweeps.note_unknown();
         }
-        // `|` runs both.
-        Ok(self.sweep_if_due()? | self.compact_if_due()?)
+        // `|` runs all.
+        Ok(self.sweep_if_due()? | self.compact_for_scans()? | self.compact_if_due()?)
+    }
+
+    /// Removes the deleted rows if scans pass them, and if they are many for the store's size.
+    pub(super) fn compact_for_scans(&self) -> Result<bool> {
+        if !self.reclaim.has_gaps.swap(false, Ordering::Relaxed) {
+            return Ok(false);
+        }
+        let mut deletions = self.read_recent().deletions();
+        deletions += self.property("rocksdb.num-deletes-active-mem-table");
+        let mut records = 0;
+        for file in self.db.live_files().map_err(rocks_error)? {
+            deletions += file.num_deletions;
+            records += file.num_entries + file.size as u64 / BYTES_PER_RECORD;
+        }
+        if deletions < DELETIONS_MIN.max(records / RECORDS_PER_DELETION) {
+            return Ok(false);
+        }
+        let previous = self.reclaim.previous.lock();
+        let _previous = previous.unwrap_or_else(PoisonError::into_inner);
+        self.flush()?;
+        self.require_room_to_compact()?;
+        self.compact(0.0)?;
+        // Each gap costs a scan a seek, which now spares it nothing.
+        self.read_recent().gaps().clear();
+        Ok(true)
     }
 
     fn compact_if_due(&self) -> Result<bool> {
