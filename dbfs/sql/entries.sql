@@ -293,17 +293,22 @@ DECLARE
     -- '0' is the character after '/'.
     low    text := fs.child_path(in_from, '');
     high   text := left(low, -1) || '0';
+    inside int8;
     below  int8;
     locked int8 := 0;
 BEGIN
     -- dbfs_create locks only the directory in which it creates. Lock until no new one appears.
+    -- One range from in_from to high would also cover siblings, such as /a.old beside /a.
     LOOP
         PERFORM 1 FROM directory
+            WHERE home = in_home AND user_name = in_user AND kind = 0 AND parent = in_from FOR UPDATE;
+        GET DIAGNOSTICS inside = ROW_COUNT;
+        PERFORM 1 FROM directory
             WHERE home = in_home AND user_name = in_user AND kind = 0
-              AND parent >= in_from COLLATE "C" AND parent < high COLLATE "C" FOR UPDATE;
+              AND parent >= low COLLATE "C" AND parent < high COLLATE "C" FOR UPDATE;
         GET DIAGNOSTICS below = ROW_COUNT;
-        EXIT WHEN below = locked;
-        locked := below;
+        EXIT WHEN inside + below = locked;
+        locked := inside + below;
     END LOOP;
     UPDATE directory SET parent = in_to WHERE home = in_home AND user_name = in_user AND parent = in_from;
     UPDATE directory SET parent = fs.child_path(in_to, substring(parent, length(low) + 1))

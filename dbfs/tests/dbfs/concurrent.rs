@@ -58,6 +58,37 @@ async fn heartbeats_locks_and_expiry_do_not_wait_for_a_transaction() {
 }
 
 #[tokio::test]
+async fn the_rename_of_a_directory_locks_no_sibling_whose_name_begins_alike() {
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let (volume, sql) = (volume(&engine).await, engine.connect().await.unwrap());
+        let home = volume.tree().home();
+        let mut inner = Vec::new();
+        for name in ["a", "a.old"] {
+            let top = make(&volume, ROOT, name, None).await;
+            let directory = make(&volume, top, "d", None).await;
+            make(&volume, directory, "f", Some(b"")).await;
+            inner.push(directory);
+        }
+        let open = engine.connect().await.unwrap();
+        let rename = format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED; \
+             SELECT fs.rename({home}, 'u', {ROOT}, 'a', {ROOT}, 'b', 'refuse')"
+        );
+        open.batch_execute(&rename).await.unwrap();
+        let change = format!(
+            "SET lock_timeout = '1s'; SELECT fs.rename({home}, 'u', {0}, 'f', {0}, 'g', 'refuse')",
+            inner[1]
+        );
+        sql.batch_execute(&change).await.unwrap();
+        open.batch_execute("COMMIT").await.unwrap();
+        let files = "SELECT string_agg(parent || '/' || name, ' ' ORDER BY name) \
+                     FROM directory WHERE kind <> 0";
+        assert_eq!(query(&sql, files).await, "/b/d/f /a.old/d/g");
+    }
+}
+
+#[tokio::test]
 async fn a_checked_read_of_a_changed_file_returns_its_new_content() {
     for engine in engines() {
         let engine = engine.unwrap();
