@@ -3,6 +3,7 @@
 mod activity;
 mod advisory;
 mod as_of;
+mod batched_writes;
 mod batches;
 mod blocks;
 mod bulk;

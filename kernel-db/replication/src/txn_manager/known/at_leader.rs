@@ -527,7 +527,17 @@ impl Rows for LeaderRows<'_> {
         self.lock_newest(keys, WRITE)
     }
 
-    fn expect_ranges(&mut self, _ranges: &[(u32, Scan<'_>)]) -> Result<()> {
+    /// A read here costs no request. But no read follows for a range that is only locked.
+    fn expect_ranges(&mut self, ranges: &[(u32, Scan<'_>)]) -> Result<()> {
+        for (group, scan) in ranges.iter().filter(|(_, scan)| scan.limit == 0) {
+            self.admit(*group, 0)?;
+            let is_same = |held: &HeldRange| {
+                held.limit == 0 && held.span.from == scan.from && held.span.to == scan.to
+            };
+            if !self.findings.ranges.iter().any(is_same) {
+                self.lock_range(*scan)?;
+            }
+        }
         Ok(())
     }
 

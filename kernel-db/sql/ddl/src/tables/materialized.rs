@@ -1,7 +1,7 @@
 //! CREATE and REFRESH MATERIALIZED VIEW.
 //!
 //! A refresh stores the query's rows under a new storage id, as TRUNCATE and INSERT would. The old
-//! rows therefore stay readable until the commit.
+//! rows therefore stay readable until the commit. CONCURRENTLY changes the rows in place.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,10 @@ use kernel_sql_engine::bind::{self, view::check};
 use kernel_sql_engine::catalog::{
     Catalog, Dependencies, Index, Materialized, Object, Table, upgrade,
 };
-use kernel_sql_engine::exec::rebuild;
-use kernel_sql_engine::prepare::prepare;
+use kernel_sql_engine::exec::refresh::store_difference;
+use kernel_sql_engine::exec::{ExecCtx, rebuild};
+use kernel_sql_engine::plan::RowRules;
+use kernel_sql_engine::prepare::{Prepared, prepare};
 use kernel_sql_syntax::ddl::namespace::{CreateView, Refresh};
 use kernel_sql_syntax::ddl::tables::{CreateTable, Name, TableQuery};
 use kernel_sql_syntax::object_name;
@@ -91,9 +93,7 @@ pub(crate) fn refresh(change: &mut Change<'_>, refresh: &Refresh) -> Result<()> 
     }
     change.lock_table(&table)?;
     if refresh.concurrently {
-        let catalog = change.shared().as_owner_of(&table);
-        let rules = bind::table_rules(&catalog, &table)?;
-        change.with_executor_in(&catalog, |ctx| rebuild::remove_rows(&rules, ctx))?;
+        with_query(change, oid, store_difference)?;
     } else {
         empty_table(change, &table);
     }
@@ -103,7 +103,7 @@ pub(crate) fn refresh(change: &mut Change<'_>, refresh: &Refresh) -> Result<()> 
             .iter_mut()
             .for_each(|own| own.is_populated = refresh.with_data);
     })?;
-    if refresh.with_data {
+    if refresh.with_data && !refresh.concurrently {
         fill(change, oid)?;
     }
     Ok(())
@@ -136,8 +136,19 @@ fn check_concurrent(table: &Table, refresh: &Refresh) -> Result<()> {
         .hint("Create a unique index with no WHERE clause on one or more columns of the materialized view."))
 }
 
-/// Stores the query's rows, with the owner's rights, and returns their number.
+/// Stores the query's rows, and returns their number.
 fn fill(change: &mut Change<'_>, oid: u32) -> Result<u64> {
+    with_query(change, oid, |query, rules, ctx| {
+        rebuild::store_query(query, &[], rules, ctx)
+    })
+}
+
+/// Runs `store` for the view's query, with the owner's rights.
+fn with_query<T>(
+    change: &mut Change<'_>,
+    oid: u32,
+    store: impl FnOnce(&Prepared, &RowRules, &mut ExecCtx<'_>) -> Result<T>,
+) -> Result<T> {
     let table = change.definition(oid)?;
     let catalog = change.shared().as_owner_of(&table);
     let text = table.materialized.as_ref().map_or("", |own| &own.query);
@@ -159,9 +170,7 @@ fn fill(change: &mut Change<'_>, oid: u32) -> Result<u64> {
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     let rules = bind::table_rules(&catalog, &table)?;
-    change.with_executor_in(&catalog, |ctx| {
-        rebuild::store_query(&prepared, &[], &rules, ctx)
-    })
+    change.with_executor_in(&catalog, |ctx| store(&prepared, &rules, ctx))
 }
 
 /// Neither an erasure nor a purpose would reach a copy of personal values.

@@ -7,6 +7,7 @@
 use super::entries::{self, Entry};
 use super::events::Event;
 use super::violations::UniqueKey;
+use super::writer::BATCH_ROWS;
 use super::{ExecCtx, keys};
 use crate::Value;
 use crate::catalog::{Deferral, Index};
@@ -48,9 +49,25 @@ pub(super) fn note(
     Ok(())
 }
 
+/// Checks `duplicates` in order. The store fetches the entries of a batch together.
+pub(super) fn check_all(duplicates: &[&Duplicate], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    for batch in duplicates.chunks(BATCH_ROWS) {
+        let ends: Vec<_> = batch.iter().map(|key| keys::end_of(&key.prefix)).collect();
+        let scans = batch.iter().zip(&ends).map(|(key, end)| key.scan(end));
+        ctx.store
+            .announce(Purpose::Write, &[], &Vec::from_iter(scans))?;
+        batch.iter().try_for_each(|key| key.check(ctx))?;
+    }
+    Ok(())
+}
+
 impl Duplicate {
+    fn scan<'a>(&'a self, end: &'a [u8]) -> Scan<'a> {
+        Scan::forward(&self.prefix, end, 2, self.slot)
+    }
+
     /// 23505 or 23P01 if two rows still have the values.
-    pub fn check(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    fn check(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         // The transaction may have dropped the table or the constraint since.
         let Some(table) = ctx.catalog().table_by_oid(self.table).cloned() else {
             return Ok(());
@@ -60,9 +77,9 @@ impl Duplicate {
         };
         ctx.step()?;
         let end = keys::end_of(&self.prefix);
-        let scan = Scan::forward(&self.prefix, &end, 2, self.slot);
         let mut found = Vec::new();
-        ctx.store.scan_for(Purpose::Write, scan, &mut found)?;
+        ctx.store
+            .scan_for(Purpose::Write, self.scan(&end), &mut found)?;
         if found.len() < 2 {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rpds::ListSync;
 
 use super::ExecCtx;
-use super::deferrable_keys::Duplicate;
+use super::deferrable_keys::{self, Duplicate};
 use super::foreign_keys::Checks;
 use crate::Value;
 use crate::catalog::Deferral;
@@ -199,13 +199,16 @@ fn run(due: impl Fn(ConstraintId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> 
 
 fn run_all_kinds(due: impl Fn(ConstraintId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let mut kept = ListSync::new_sync();
-    for duplicate in &ctx.state.deferred.state().duplicates.reverse() {
+    let oldest_first = ctx.state.deferred.state().duplicates.reverse();
+    let mut checked = Vec::new();
+    for duplicate in &oldest_first {
         if due(ConstraintId::of(duplicate)) {
-            duplicate.check(ctx)?;
+            checked.push(&**duplicate);
         } else {
             kept.push_front_mut(Arc::clone(duplicate));
         }
     }
+    deferrable_keys::check_all(&checked, ctx)?;
     run_foreign_keys(|id| due(ConstraintId::ForeignKey(id)), ctx)?;
     ctx.state.deferred.state().duplicates = kept;
     Ok(())

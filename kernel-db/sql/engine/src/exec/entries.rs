@@ -197,12 +197,24 @@ impl Entry {
     }
 
     /// Makes other transactions that want the entry's values wait until this one ends.
-    pub fn hold(&self, store: &mut dyn Store) -> Result<()> {
-        if store.kind().takes_locks() {
-            self.rival(store)?;
+    #[inline]
+    pub fn hold(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        if !self.exclusive || !ctx.store.kind().takes_locks() {
+            return Ok(());
         }
-        Ok(())
+        if holds_by_reading(ctx) {
+            return self.rival(ctx.store).map(drop);
+        }
+        let mut end = Pooled::copy_of(self.prefix());
+        keys::move_to_end(&mut end);
+        let range = Scan::forward(self.prefix(), &end, 0, self.slot);
+        ctx.store.announce(Purpose::Write, &[], &[range])
     }
+}
+
+/// The tape of a recorded call has the read of each hold, and the merge of a branch validates it.
+fn holds_by_reading(ctx: &ExecCtx<'_>) -> bool {
+    ctx.is_taped || ctx.committed.branch.is_some()
 }
 
 /// A statement's route covers a global index only if the statement is certain to use it.
@@ -292,9 +304,22 @@ pub(super) fn expect_rivals<'a>(
 
 /// Announces calls of [`Entry::rival`] for all of `entries`.
 pub(super) fn expect_entries(entries: &[Entry], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    announce_values(entries, 1, ctx)
+}
+
+/// Announces calls of [`Entry::hold`] for all of `entries`.
+pub(super) fn announce_holds(entries: &[Entry], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    announce_values(entries, usize::from(holds_by_reading(ctx)), ctx)
+}
+
+/// Locks the unique values of `entries`, and fetches up to `limit` stored entries of each.
+fn announce_values(entries: &[Entry], limit: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let exclusive = entries.iter().filter(|entry| entry.exclusive);
     let ends: Vec<_> = exclusive.map(|e| (keys::end_of(e.prefix()), e)).collect();
-    let scans: Vec<_> = ends.iter().map(|(end, e)| e.rivals(end)).collect();
+    let scans: Vec<_> = ends
+        .iter()
+        .map(|(end, entry)| Scan::forward(entry.prefix(), end, limit, entry.slot))
+        .collect();
     ctx.store.announce(Purpose::Write, &[], &scans)
 }
 
@@ -365,7 +390,7 @@ pub(super) fn replace(
             claim(rules, index, after, new, ctx)?;
         }
         if let Some(before) = &before {
-            before.hold(ctx.store)?;
+            before.hold(ctx)?;
         }
     }
     if let Some(before) = before {

@@ -3,7 +3,7 @@
 //! [`fire`] runs the referential actions in rounds, which may queue more events, and then the
 //! checks. A deferred check waits in [`Deferred`](super::Deferred) for SET CONSTRAINTS or the commit.
 
-use super::deferrable_keys::Duplicate;
+use super::deferrable_keys::{self, Duplicate};
 use super::foreign_keys::{Firing, Reference};
 use super::{ExecCtx, triggers};
 use kernel_base::error::Result;
@@ -30,12 +30,13 @@ pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
         }
     }
     firing.check(ctx)?;
+    let mut due = Vec::new();
     for duplicate in duplicates {
         if ctx.state.deferred.defers_duplicate(&duplicate) {
             ctx.state.deferred.add_duplicate(duplicate);
         } else {
-            duplicate.check(ctx)?;
+            due.push(duplicate);
         }
     }
-    Ok(())
+    deferrable_keys::check_all(&Vec::from_iter(due.iter().map(Box::as_ref)), ctx)
 }

@@ -10,20 +10,23 @@ use bytes::Bytes;
 use super::branch::note_row_locks;
 use super::counters::next_counter;
 use super::eval::eval_all;
-use super::heads::{self, Fields};
+use super::heads::Fields;
 use super::late_checks::LateChecks;
 use super::policies::{self, Checked};
 use super::spool::Spool;
 use super::truth::truth;
 use super::write::{assigned, lock_of, update_lock};
-use super::writer::{KeyState, RowWriter, conflict_of, duplicate, generate};
+use super::writer::{
+    BATCH_ROWS, Claims, FEW_ROWS, KeyState, RowWriter, conflict_of, duplicate, generate,
+    is_about_a_row,
+};
 use super::{Done, ExecCtx, Frame, entries, keys, query, triggers};
 use crate::Value;
 use crate::catalog::Table;
 use crate::codec;
 use crate::plan::{Assignment, ConflictAction, ConflictTarget, Expr, Insert, InsertSource};
-use kernel_base::error::{Class, Error, Result};
-use kernel_base::transaction::{Property, Purpose, SLOTS};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Property, SLOTS};
 
 pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
     let frame = Frame::new(params);
@@ -50,11 +53,6 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         checks.run(&insert.rules, ctx)?;
     }
     written.map(|()| Done::new("INSERT 0", insertion.count, insertion.returned))
-}
-
-/// False for an error that stops the whole run, such as a cancel or a lost leader.
-fn is_about_a_row(error: &Error) -> bool {
-    error.class() == Class::Request && error.sqlstate() != sqlstate::QUERY_CANCELED
 }
 
 fn write_rows(insertion: &mut Insertion<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
@@ -160,26 +158,56 @@ impl Insertion<'_> {
 
     fn put_all(&mut self, mut rows: Vec<Vec<Value>>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let rules = &self.insert.rules;
-        let table = &rules.table;
         // A BEFORE trigger may change a row's keys, and it sees the rows before its own.
         if rules.has_before_row_trigger() {
+            if rows.len() > FEW_ROWS
+                && self.insert.conflict.is_none()
+                && ctx.store.kind().takes_locks()
+            {
+                self.late_checks.get_or_insert_with(|| LateChecks::new(ctx));
+            }
             return rows.into_iter().try_for_each(|row| self.put_one(row, ctx));
         }
         rows.iter_mut()
             .try_for_each(|row| generate(rules, row, ctx))?;
-        // A hidden row id is not known yet, and nobody else's.
-        if ctx.store.kind().takes_locks() && !table.hidden_row_id {
-            let keys: Vec<_> = rows.iter().map(|row| lock_of(table, row)).collect();
-            heads::accepting(self.fields, ctx, |ctx| {
-                ctx.store.announce(Purpose::Write, &keys, &[])
-            })?;
+        let mut early = Vec::new();
+        if self.insert.subqueries {
+            for batch in rows.chunks(BATCH_ROWS) {
+                if self.insert.conflict.is_some() {
+                    self.announce(batch, ctx)?;
+                }
+                for row in batch {
+                    early.push(self.early(row, ctx)?);
+                }
+            }
         }
-        entries::expect_rivals(rules, table.indexes.iter(), &rows, ctx)?;
-        let early: Result<Vec<_>> = rows.iter().map(|row| self.early(row, ctx)).collect();
-        for (row, early) in rows.into_iter().zip(early?) {
-            self.put(row, early, ctx)?;
+        let mut early = early.into_iter();
+        for batch in rows.chunks_mut(BATCH_ROWS) {
+            self.announce(batch, ctx)?;
+            for row in batch {
+                self.put(std::mem::take(row), early.next().flatten(), ctx)?;
+            }
         }
         Ok(())
+    }
+
+    /// Lets the store fetch together what the writes of `rows` will lock.
+    fn announce(&self, rows: &[Vec<Value>], ctx: &mut ExecCtx<'_>) -> Result<()> {
+        if !ctx.store.kind().takes_locks() {
+            return Ok(());
+        }
+        let mut claims = Claims::new(&self.insert.rules, self.fields);
+        for row in rows {
+            claims.add(None, Some(row), ctx)?;
+        }
+        claims.announce(ctx)?;
+        match &self.insert.conflict {
+            // The order of a recorded call's reads is a stored format.
+            Some(conflict) if rows.len() > 1 && !ctx.is_taped => {
+                claims.announce_conflicts(rows, conflict, ctx)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Evaluates what is to be shown of a row and what ON CONFLICT makes of the one in its way, if subqueries stand there.

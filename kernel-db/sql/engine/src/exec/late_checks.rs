@@ -1,14 +1,14 @@
 //! Checks the unique keys of inserted rows after the rows are written.
 //!
-//! In row order, an INSERT writes each row before it computes the next one. At a gateway, a check of
-//! each row's keys would cost one request a row. The statement therefore writes the row unchecked,
-//! and later locks and checks the keys of many rows in one request. A key that is taken gives the
-//! error that its row would have given.
+//! In row order, or with a BEFORE trigger, an INSERT writes each row before it knows the next one. At
+//! a gateway, a check of each row's keys would cost one request a row. The statement therefore writes
+//! the row unchecked, and later locks and checks the keys of many rows in one request. A key that is
+//! taken gives the error that its row would have given.
 
 use bytes::Bytes;
 
 use super::entries::{self, Entry};
-use super::writer::{conflict_of, duplicate};
+use super::writer::{BATCH_ROWS, conflict_of, duplicate};
 use super::{ExecCtx, keys};
 use crate::catalog::Index;
 use crate::plan::RowRules;
@@ -16,8 +16,7 @@ use crate::{Value, codec};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::NewKey;
 
-/// The rows and bytes after which the keys are checked.
-const ROWS_MAX: usize = 1000;
+/// The bytes of rows after which the keys are checked.
 const BYTES_MAX: usize = 4 << 20;
 
 pub(super) struct LateChecks {
@@ -58,7 +57,7 @@ impl LateChecks {
         if rules.table.indexes.iter().any(Index::is_deferrable) {
             return Ok(false);
         }
-        if self.rows.len() >= ROWS_MAX || self.bytes >= BYTES_MAX {
+        if self.rows.len() >= BATCH_ROWS || self.bytes >= BYTES_MAX {
             self.run(rules, ctx)?;
         }
         let wanted = unique_keys(rules, row, key, ctx)?;

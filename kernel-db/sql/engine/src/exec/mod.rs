@@ -39,6 +39,7 @@ mod policies;
 pub mod query;
 pub mod rebuild;
 mod recursive;
+pub mod refresh;
 pub mod replay;
 pub(super) mod reply;
 mod routine;

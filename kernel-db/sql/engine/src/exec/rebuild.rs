@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::entries::{self, Entry};
 use super::eval::eval_all;
 use super::scan::rows_within;
+use super::spool::Spool;
 use super::truth::truth;
 use super::violations::{self, UniqueKey};
 use super::writer::{self, RowWriter};
@@ -158,8 +159,7 @@ pub fn copy_rows(
         })?;
         return Err(Error::internal("a rewrite lost rows"));
     }
-    let mut indexes = table.indexes.iter();
-    indexes.try_for_each(|index| check_unique(rules, index, ctx))
+    check_all_unique(rules, ctx)
 }
 
 /// Fills the empty table of `rules`, which has a hidden row id. Returns the number of rows.
@@ -169,13 +169,35 @@ pub fn store_query(
     rules: &RowRules,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<u64> {
+    let mut count = 0;
+    each_result(prepared, params, rules, ctx, &mut |ctx, mut row| {
+        row.push(row_id(count));
+        count += 1;
+        RowWriter::new(rules).copy(&row, ctx)
+    })?;
+    check_all_unique(rules, ctx)?;
+    Ok(count.unsigned_abs())
+}
+
+pub(super) fn check_all_unique(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let mut indexes = rules.table.indexes.iter();
+    indexes.try_for_each(|index| check_unique(rules, index, ctx))
+}
+
+/// Calls `visit` with each row of a query, converted to the visible columns of the table.
+pub(super) fn each_result(
+    prepared: &Prepared,
+    params: &[Value],
+    rules: &RowRules,
+    ctx: &mut ExecCtx<'_>,
+    visit: &mut dyn FnMut(&mut ExecCtx<'_>, Vec<Value>) -> Result<()>,
+) -> Result<()> {
     let Plan::Query(query) = &prepared.plan else {
         return Err(Error::internal("a table is filled from no query"));
     };
     if let Some(scans) = ctx.store.pushdown() {
         scans.quota().lift();
     }
-    let mut count = 0;
     ctx.with_snapshot(prepared.snapshot.as_ref(), false, |ctx| {
         query::run(query, &Frame::new(params), ctx, &mut |ctx, mut row| {
             let types = prepared.columns.iter().zip(&rules.table.columns);
@@ -190,22 +212,20 @@ pub fn store_query(
                     row[at] = crate::cast::fit(row[at].clone(), modifier, context)?;
                 }
             }
-            row.push(row_id(count));
-            count += 1;
-            RowWriter::new(rules).copy(&row, ctx).map(|()| true)
+            visit(ctx, row).map(|()| true)
         })
     })?;
-    for index in &rules.table.indexes {
-        check_unique(rules, index, ctx)?;
-    }
-    Ok(count.unsigned_abs())
+    Ok(())
 }
 
 /// Deletes all rows. Unlike a new storage id, this leaves older snapshots valid.
-pub fn remove_rows(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result<()> {
+pub(super) fn remove_rows(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let mut rows = Spool::default();
     each_row(&rules.table, ctx, &mut |ctx, row| {
-        RowWriter::new(rules).delete(row, ctx)
-    })
+        rows.push(row.to_vec(), ctx)
+    })?;
+    let mut batches = rows.batches();
+    batches.try_for_each(|batch| RowWriter::new(rules).delete_all(&batch?, ctx))
 }
 
 /// The hidden id of the n-th row of a bulk load. Consecutive ids spread over the partitions, and

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::eval::{eval, eval_all};
 use super::spool::Spool;
 use super::truth::truth;
-use super::writer::RowWriter;
+use super::writer::{FEW_ROWS, RowWriter};
 use super::{Done, ExecCtx, Frame, keys, steps, triggers};
 use crate::Value;
 use crate::catalog::Table;
@@ -93,6 +93,8 @@ struct Search<'p> {
 
 /// Receives a row to write, with the rows of FROM beside it.
 type Visitor<'v> = dyn FnMut(&mut ExecCtx<'_>, Vec<Value>) -> Result<()> + 'v;
+/// Writes a batch of such rows, which are locked.
+type Writer<'w> = dyn FnMut(&mut ExecCtx<'_>, Vec<Vec<Value>>) -> Result<()> + 'w;
 
 impl Search<'_> {
     /// Visits each row of the table once.
@@ -138,17 +140,11 @@ impl Search<'_> {
     }
 
     /// Locks and writes the collected rows, batch by batch.
-    fn write_all(
-        &self,
-        found: Spool,
-        ctx: &mut ExecCtx<'_>,
-        write: &mut Visitor<'_>,
-    ) -> Result<()> {
+    fn write_all(&self, found: Spool, ctx: &mut ExecCtx<'_>, write: &mut Writer<'_>) -> Result<()> {
         triggers::begin_statement(self.rules, ctx)?;
         for batch in found.batches() {
-            for row in locked(self.rules, batch, self.lock, ctx)? {
-                write(ctx, row)?;
-            }
+            let rows = locked(self.rules, batch, self.lock, ctx)?;
+            write(ctx, rows)?;
         }
         Ok(())
     }
@@ -158,14 +154,13 @@ impl Search<'_> {
         &self,
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
-        write: &mut Visitor<'_>,
+        write: &mut Writer<'_>,
     ) -> Result<()> {
         triggers::begin_statement(self.rules, ctx)?;
         self.run(frame, ctx, &mut |ctx, row| {
             let intent = ctx.store.will_lock(None);
-            for row in locked(self.rules, Ok(vec![row]), self.lock, ctx)? {
-                write(ctx, row)?;
-            }
+            let rows = locked(self.rules, Ok(vec![row]), self.lock, ctx)?;
+            write(ctx, rows)?;
             ctx.store.will_lock(intent);
             Ok(())
         })
@@ -224,6 +219,46 @@ fn with_new_rows(
     Ok(computed)
 }
 
+/// True if the new values of so many rows may be computed before the first of them is written.
+fn may_look_ahead(update: &Update, rows: usize, ctx: &ExecCtx<'_>) -> bool {
+    let rules = &update.rules;
+    // With subqueries, the writes wait for all rows anyway.
+    if rows < 2 || rules.in_order || update.subqueries {
+        return false;
+    }
+    let mut values = update
+        .assignments
+        .iter()
+        .map(|assignment| &assignment.value);
+    // The order of a recorded call's reads is a stored format.
+    if ctx.is_taped {
+        let is_pure = |value: &Expr| !value.calls_volatile() && !value.reads_tables();
+        let mut generated = rules.generated.iter().map(|generated| &generated.value);
+        return values.all(is_pure) && generated.all(is_pure);
+    }
+    if !values.any(Expr::has_effects) {
+        // A BEFORE trigger may give the row other keys than those that are locked for it.
+        return rows > FEW_ROWS || !rules.has_before_row_trigger();
+    }
+    let mut later = rules.expressions().chain(update.returning.iter().flatten());
+    rows > FEW_ROWS && !rules.has_before_row_trigger() && !later.any(Expr::has_effects)
+}
+
+/// Writes updates that have waited for the statement's subqueries: each old row with its new one.
+fn update_postponed(rules: &RowRules, postponed: Spool, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let writer = RowWriter::new(rules);
+    for batch in postponed.batches() {
+        writer.update_all(
+            batch?,
+            true,
+            ctx,
+            |_, both| Ok(both.split_off(rules.table.columns.len())),
+            |ctx, old, new| writer.update(&old, &new, ctx),
+        )?;
+    }
+    Ok(())
+}
+
 pub(crate) fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
     let frame = Frame::new(params);
     let rules = &update.rules;
@@ -239,12 +274,13 @@ pub(crate) fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -
     // A subquery must not see the statement's writes, so these wait: each old row with its new one.
     let mut postponed = Spool::default();
     let (mut returned, mut count) = (Vec::new(), 0);
-    let mut write = |ctx: &mut ExecCtx<'_>, mut row: Vec<Value>| -> Result<()> {
-        let mut new = if is_computed {
-            row.split_off(row.len() - width)
-        } else {
-            new_row(update, &row, &frame, ctx)?
-        };
+    let compute = |ctx: &mut ExecCtx<'_>, row: &mut Vec<Value>| {
+        if is_computed {
+            return Ok(row.split_off(row.len() - width));
+        }
+        new_row(update, row, &frame, ctx)
+    };
+    let mut write_row = |ctx: &mut ExecCtx<'_>, mut row: Vec<Value>, mut new: Vec<Value>| {
         let old = &row[..width];
         if !triggers::before_row(rules, Some(old), Some(&mut new), ctx)? {
             return Ok(());
@@ -261,6 +297,10 @@ pub(crate) fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -
         }
         Ok(())
     };
+    let mut write = |ctx: &mut ExecCtx<'_>, rows: Vec<Vec<Value>>| {
+        let looks_ahead = may_look_ahead(update, rows.len(), ctx);
+        RowWriter::new(rules).update_all(rows, looks_ahead, ctx, compute, &mut write_row)
+    };
     if rules.interleaves_search {
         search.stream(&frame, ctx, &mut write)?;
     } else {
@@ -271,11 +311,7 @@ pub(crate) fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -
         search.write_all(found, ctx, &mut write)?;
     }
     if update.subqueries {
-        for batch in postponed.batches() {
-            for both in batch? {
-                RowWriter::new(rules).update(&both[..width], &both[width..], ctx)?;
-            }
-        }
+        update_postponed(rules, postponed, ctx)?;
     }
     Ok(Done::new("UPDATE", count, returned))
 }
@@ -294,18 +330,23 @@ pub(crate) fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -
     let postpones = delete.subqueries && delete.returning.is_some();
     let mut postponed = Spool::default();
     let (mut returned, mut count) = (Vec::new(), 0);
-    let mut write = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| -> Result<()> {
-        if !triggers::before_row(rules, Some(&row[..width]), None, ctx)? {
-            return Ok(());
+    let mut write = |ctx: &mut ExecCtx<'_>, rows: Vec<Vec<Value>>| -> Result<()> {
+        if !postpones && (rows.len() > FEW_ROWS || !rules.has_before_row_trigger()) {
+            RowWriter::new(rules).announce_deletes(&rows, ctx)?;
         }
-        if postpones {
-            postponed.push(row[..width].to_vec(), ctx)?;
-        } else {
-            RowWriter::new(rules).delete(&row[..width], ctx)?;
-        }
-        count += 1;
-        if let Some(returning) = &delete.returning {
-            returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
+        for row in rows {
+            if !triggers::before_row(rules, Some(&row[..width]), None, ctx)? {
+                continue;
+            }
+            if postpones {
+                postponed.push(row[..width].to_vec(), ctx)?;
+            } else {
+                RowWriter::new(rules).delete(&row[..width], ctx)?;
+            }
+            count += 1;
+            if let Some(returning) = &delete.returning {
+                returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
+            }
         }
         Ok(())
     };
@@ -316,9 +357,7 @@ pub(crate) fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -
         search.write_all(found, ctx, &mut write)?;
     }
     for batch in postponed.batches() {
-        batch?
-            .iter()
-            .try_for_each(|row| RowWriter::new(rules).delete(row, ctx))?;
+        RowWriter::new(rules).delete_all(&batch?, ctx)?;
     }
     Ok(Done::new("DELETE", count, returned))
 }

@@ -15,7 +15,7 @@ mod rules;
 
 use std::sync::Arc;
 
-use super::writer::{self, RowWriter};
+use super::writer;
 use super::{ExecCtx, capture};
 use crate::cast::{CastContext, Session, cast_in};
 use crate::catalog::{Actor, Catalog, Meta, NameScope, Table, denied};
@@ -99,9 +99,7 @@ pub fn delete_all(table: &Arc<Table>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         is_lent: catalog.scope().actor.definer.is_some(),
     };
     acting(&catalog.as_owner_of(table), ctx, |ctx| {
-        super::rebuild::each_row(table, ctx, &mut |ctx, row| {
-            RowWriter::new(&rules).delete(row, ctx)
-        })
+        super::rebuild::remove_rows(&rules, ctx)
     })
 }
 

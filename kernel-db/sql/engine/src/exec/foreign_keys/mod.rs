@@ -12,6 +12,7 @@
 //! * A transaction that removes a parent key locks the row FOR UPDATE, and then reads the newest
 //!   child rows, including those that were committed after its snapshot.
 
+mod action;
 mod orphans;
 mod probe;
 
@@ -19,22 +20,17 @@ use std::collections::{HashMap, HashSet};
 use std::mem::discriminant;
 use std::sync::Arc;
 
-use super::eval::eval;
 use super::events::Event;
-use super::write::WRITE_LOCK;
-use super::writer::{self, RowWriter};
-use super::{ExecCtx, Frame, keys, triggers, violations};
-use crate::cast::{self, CastContext};
+use super::writer::BATCH_ROWS;
+use super::{ExecCtx, triggers, violations};
 use crate::catalog::{ReferentialAction, Table};
 use crate::plan::{Link, RowRules, Side, is_identical};
 use crate::{Value, bind, codec, text};
+use action::Action;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Property;
 pub use orphans::orphans;
 use probe::Wanted;
-
-/// Keys that are looked up together.
-const BATCH_KEYS: usize = 4096;
 
 /// A write that one foreign key must react to.
 pub(super) struct Reference {
@@ -208,7 +204,7 @@ impl Firing {
             Cause::ParentDeleted => (link.key.on_delete, true),
             Cause::ParentUpdated(_) => (link.key.on_update, true),
         };
-        for batch in events.chunks(BATCH_KEYS) {
+        for batch in events.chunks(BATCH_ROWS) {
             match action {
                 NoAction => {}
                 Restrict => {
@@ -247,7 +243,6 @@ impl Firing {
         if found.is_empty() {
             return Ok(());
         }
-        let table = &link.child.table;
         let deleted = matches!(events[0].cause, Cause::ParentDeleted);
         let deletes = deleted && action == ReferentialAction::Cascade;
         let rules = match self.rules.entry((link.id(), deletes)) {
@@ -258,60 +253,21 @@ impl Firing {
                 free.insert(rules)
             }
         };
-        let slot = |key: &[u8]| keys::slot_of_key(table, key);
-        let locks: Vec<_> = found.iter().map(|(_, k)| (k.clone(), slot(k))).collect();
-        if ctx.store.has(Property::MayBeLocked) {
-            // Above READ COMMITTED this fails for a row that is newer than the snapshot.
-            ctx.store.lock_rows(&locks, WRITE_LOCK)?;
-        }
         let defaults = match action {
             ReferentialAction::SetDefault => {
                 bind::column_defaults(&ctx.acting_catalog(), &link.child)?
             }
             _ => Vec::new(),
         };
-        let frame = Frame::new(&[]);
-        for ((event, _), (key, slot)) in found.iter().zip(&locks) {
-            let Some(stored) = ctx.store.get_to_write(key, *slot)? else {
-                continue;
-            };
-            let old = rules.decode(&stored)?;
-            if deletes {
-                if triggers::before_row(rules, Some(&old), None, ctx)? {
-                    RowWriter::new(rules).delete(&old, ctx)?;
-                }
-                continue;
-            }
-            let mut new = old.clone();
-            let listed = &link.key.delete_sets;
-            for (field, position) in link.child.columns.iter().enumerate() {
-                if deleted && !listed.is_empty() && !listed.contains(&link.key.columns[field]) {
-                    continue;
-                }
-                let column = &table.columns[*position];
-                new[*position] = match (action, &events[*event].cause) {
-                    (ReferentialAction::Cascade, Cause::ParentUpdated(key)) => {
-                        assigned_to(&key[field], column)?
-                    }
-                    (ReferentialAction::SetDefault, _) => eval(&defaults[field], &frame, ctx)?,
-                    _ => Value::Null,
-                };
-            }
-            writer::generate(rules, &mut new, ctx)?;
-            if triggers::before_row(rules, Some(&old), Some(&mut new), ctx)? {
-                RowWriter::new(rules).update(&old, &new, ctx)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-fn assigned_to(value: &Value, column: &crate::catalog::ColumnDef) -> Result<Value> {
-    let context = CastContext::Assignment;
-    let value = cast::cast(value, column.data_type, context)?;
-    match column.max_len {
-        Some(modifier) if !value.is_null() => cast::fit(value, modifier, context),
-        _ => Ok(value),
+        let action = Action {
+            link,
+            kind: action,
+            deletes,
+            rules,
+            defaults,
+            events,
+        };
+        action.run(&found, ctx)
     }
 }
 
@@ -326,11 +282,14 @@ fn refuse_children(link: &Link, keys: &[&[Value]], ctx: &mut ExecCtx<'_>) -> Res
 impl Checks {
     pub fn run(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let link = &self.link;
-        for batch in self.keys.chunks(BATCH_KEYS) {
+        for batch in self.keys.chunks(BATCH_ROWS) {
             let orphaned = probe::without_parent(link, batch, ctx)?;
             if self.removed {
                 refuse_children(link, &orphaned, ctx)?;
                 continue;
+            }
+            if orphaned.len() > 1 {
+                probe::prefetch(&link.child, orphaned.iter().copied(), ctx)?;
             }
             for key in orphaned {
                 // The transaction may have changed or deleted the child row since.

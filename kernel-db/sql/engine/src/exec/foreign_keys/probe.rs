@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::super::write::WRITE_LOCK;
-use super::super::{ExecCtx, keys};
+use super::super::{ExecCtx, keys, rows_within};
 use crate::Value;
 use crate::cast::{self, CastContext};
 use crate::codec;
@@ -19,12 +19,15 @@ const KEY_SHARE: RowLock = RowLock {
     ..WRITE_LOCK
 };
 
-/// Index entries that one scan returns.
+/// Index entries that the first scan of a range returns.
 const PAGE_ENTRIES: usize = 512;
+/// A later scan returns so many times more than the one before, up to so many bytes.
+const PAGE_GROWTH: usize = 16;
+const PAGE_BYTES: usize = 4 << 20;
 /// Up to so many keys, a search first waits for the transactions that hold the child rows.
 const WAITING_KEYS_MAX: usize = 16;
-/// For more keys than this, a search locks one range that covers them all.
-const RANGES_MAX: usize = 512;
+/// For more keys than this, a search joins the ranges that touch each other.
+const SEPARATE_RANGES_MAX: usize = 512;
 
 /// The index entries of one key.
 struct Range {
@@ -57,10 +60,16 @@ impl Range {
         Scan::forward(&self.from, &self.to, limit, self.slot)
     }
 
+    /// True if no entry can lie between this range and `next`, as for consecutive integers.
+    fn touches(&self, next: &Self) -> bool {
+        let gap = next.from.strip_prefix(&self.to[..]);
+        self.from.len() == next.from.len() && gap.is_some_and(|gap| gap.iter().all(|b| *b == 0))
+    }
+
     /// Calls `visit` with the newest entries, and locks the range against writers.
     fn each_newest(
         &self,
-        page: usize,
+        mut page: usize,
         ctx: &mut ExecCtx<'_>,
         mut visit: impl FnMut(&Bytes, &Bytes) -> Result<ControlFlow<()>>,
     ) -> Result<()> {
@@ -82,6 +91,10 @@ impl Range {
             match found.last() {
                 Some((last, _)) if found.len() >= page => next = [&last[..], &[0]].concat(),
                 _ => return Ok(()),
+            }
+            // The order of a recorded call's reads is a stored format.
+            if !ctx.is_taped {
+                page = rows_within(PAGE_BYTES, &found).min(page * PAGE_GROWTH);
             }
         }
     }
@@ -135,14 +148,24 @@ pub(super) fn prefetch<'k>(
     keys: impl Iterator<Item = &'k [Value]>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
+    announce(side, Purpose::Look, keys, ctx)
+}
+
+/// Announces calls of [`first_row`]. [`Purpose::Write`] is for the newest rows.
+fn announce<'k>(
+    side: &Side,
+    purpose: Purpose,
+    keys: impl Iterator<Item = &'k [Value]>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
     let ranges = keys.filter_map(|key| Range::of(side, key));
     if side.index == 0 && side.parts.len() == side.table.primary_key.len() {
         let rows: Vec<_> = ranges.map(|r| (Bytes::from(r.from), r.slot)).collect();
-        return ctx.store.announce(Purpose::Look, &rows, &[]);
+        return ctx.store.announce(purpose, &rows, &[]);
     }
     let ranges: Vec<Range> = ranges.collect();
     let scans: Vec<_> = ranges.iter().map(|range| range.scan(1)).collect();
-    ctx.store.announce(Purpose::Look, &[], &scans)
+    ctx.store.announce(purpose, &[], &scans)
 }
 
 /// Returns the keys that no parent row has, and locks the parent rows of the others.
@@ -152,6 +175,15 @@ pub(super) fn without_parent<'k>(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<&'k [Value]>> {
     let parent = &link.parent;
+    let is_batch = keys.len() > 1 && ctx.store.kind().takes_locks();
+    let is_complete = |key: &&[Value]| !key.iter().any(Value::is_null);
+    if is_batch && parent.index != 0 {
+        prefetch(
+            parent,
+            keys.iter().map(Vec::as_slice).filter(is_complete),
+            ctx,
+        )?;
+    }
     let mut rows = Vec::with_capacity(keys.len());
     for key in keys {
         rows.push(match parent.index {
@@ -163,14 +195,24 @@ pub(super) fn without_parent<'k>(
     ctx.steps(keys.len() as u64)?;
     let known: Vec<_> = rows.iter().flatten().cloned().collect();
     let mut stored = ctx.store.get_referenced(&known)?.into_iter();
-    let mut missing = Vec::new();
+    let mut unseen = Vec::new();
     for (key, row) in keys.iter().zip(rows) {
         let found = match row.and_then(|_| stored.next().flatten()) {
             Some(row) => parent.index == 0 || has_key(parent, &row, key)?,
             None => false,
         };
-        if !found && !has_newer_parent(parent, key, ctx)? {
-            missing.push(&key[..]);
+        if !found {
+            unseen.push(&key[..]);
+        }
+    }
+    if is_batch && !unseen.is_empty() {
+        let complete = unseen.iter().copied().filter(is_complete);
+        announce(parent, Purpose::Write, complete, ctx)?;
+    }
+    let mut missing = Vec::new();
+    for key in unseen {
+        if !has_newer_parent(parent, key, ctx)? {
+            missing.push(key);
         }
     }
     Ok(missing)
@@ -236,13 +278,13 @@ pub(super) fn children(
     let range = |(i, key): (usize, &&[Value])| Some((i, Range::of(child, key)?));
     let ranges: Vec<(usize, Range)> = keys.iter().enumerate().filter_map(range).collect();
     if ctx.store.kind().takes_locks() {
-        if ranges.len() > RANGES_MAX {
-            return children_in_one_range(child, ranges, wanted, ctx);
+        if ranges.len() > SEPARATE_RANGES_MAX {
+            return children_in_joined_ranges(child, ranges, wanted, ctx);
         }
         if ranges.len() <= WAITING_KEYS_MAX {
             wait_for_holders(child, &ranges, wanted, ctx)?;
         }
-        expect(&ranges, wanted, ctx)?;
+        expect(ranges.iter().map(|(_, range)| range), wanted, ctx)?;
     }
     let mut found = Vec::new();
     for (i, range) in &ranges {
@@ -271,17 +313,25 @@ fn children_with_case(
     keys: &[&[Value]],
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<(usize, Bytes)>> {
+    let range = |(i, key): (usize, &&[Value])| Some((i, Range::of(child, key)?));
+    let ranges: Vec<(usize, Range)> = keys.iter().enumerate().filter_map(range).collect();
+    // The order of a recorded call's reads is a stored format.
+    let keys_at_once = if ctx.is_taped { 1 } else { keys.len().max(1) };
     let mut found = Vec::new();
-    for (position, key) in keys.iter().enumerate() {
-        let Some(range) = Range::of(child, key) else {
-            continue;
-        };
+    for batch in ranges.chunks(keys_at_once) {
+        expect(batch.iter().map(|(_, range)| range), Wanted::All, ctx)?;
         let mut candidates = Vec::new();
-        range.each_newest(PAGE_ENTRIES, ctx, |entry, value| {
-            candidates.push(with_slot(child, row_key(child, entry, value)?));
-            Ok(ControlFlow::Continue(()))
-        })?;
-        for (candidate, slot) in candidates {
+        let mut positions = Vec::new();
+        for (position, range) in batch {
+            range.each_newest(PAGE_ENTRIES, ctx, |entry, value| {
+                candidates.push(with_slot(child, row_key(child, entry, value)?));
+                positions.push(*position);
+                Ok(ControlFlow::Continue(()))
+            })?;
+        }
+        ctx.store.announce(Purpose::Write, &candidates, &[])?;
+        for ((candidate, slot), position) in candidates.into_iter().zip(positions) {
+            let key = keys[position];
             let Some(stored) = ctx.store.get_to_write(&candidate, slot)? else {
                 continue;
             };
@@ -318,9 +368,13 @@ fn wait_for_holders(
 }
 
 /// Lets the store fetch the first page of all ranges together.
-fn expect(ranges: &[(usize, Range)], wanted: Wanted, ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let mut scans = Vec::with_capacity(ranges.len());
-    for (_, range) in ranges {
+fn expect<'r>(
+    ranges: impl Iterator<Item = &'r Range>,
+    wanted: Wanted,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let mut scans = Vec::new();
+    for range in ranges {
         let scan = range.scan(wanted.page());
         if scan.slot.is_some() {
             scans.push(scan);
@@ -333,34 +387,44 @@ fn expect(ranges: &[(usize, Range)], wanted: Wanted, ctx: &mut ExecCtx<'_>) -> R
     ctx.store.announce(Purpose::Write, &[], &scans)
 }
 
-fn children_in_one_range(
+/// As [`children`], with one scan for each run of keys whose ranges touch. It locks no other keys.
+fn children_in_joined_ranges(
     child: &Side,
     mut ranges: Vec<(usize, Range)>,
     wanted: Wanted,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<(usize, Bytes)>> {
     ranges.sort_by(|(_, a), (_, b)| a.from.cmp(&b.from));
+    let mut runs = Vec::new();
+    for run in ranges.chunk_by(|(_, a), (_, b)| a.touches(b)) {
+        // The scan of a run asks every partition, and that of one key perhaps only one.
+        let is_short = run.len() < ctx.env.partitions as usize && run[0].1.slot.is_some();
+        runs.extend(run.chunks(if is_short { 1 } else { run.len() }));
+    }
+    let joined: Vec<Range> = runs.iter().map(|run| joined(run)).collect();
+    expect(joined.iter(), wanted, ctx)?;
     let mut found = Vec::new();
-    let (Some((_, first)), Some((_, last))) = (ranges.first(), ranges.last()) else {
-        return Ok(found);
-    };
-    let all = Range {
-        from: first.from.clone(),
-        to: last.to.clone(),
-        slot: first
-            .slot
-            .filter(|_| ranges.iter().all(|(_, r)| r.slot == first.slot)),
-    };
-    all.each_newest(PAGE_ENTRIES, ctx, |key, value| {
-        let next = ranges.partition_point(|(_, range)| range.to[..] <= key[..]);
-        match ranges.get(next) {
-            Some((i, range)) if key.starts_with(&range.from) => {
-                found.push((*i, row_key(child, key, value)?));
-                Ok(wanted.after_match())
-            }
-            _ => Ok(ControlFlow::Continue(())),
-        }
-    })?;
-    found.sort_by_key(|(i, _)| *i);
+    for (run, range) in runs.iter().zip(&joined) {
+        range.each_newest(wanted.page(), ctx, |key, value| {
+            let next = run.partition_point(|(_, range)| range.to[..] <= key[..]);
+            let Some((position, _)) = run.get(next) else {
+                return Ok(ControlFlow::Break(()));
+            };
+            found.push((*position, row_key(child, key, value)?));
+            Ok(wanted.after_match())
+        })?;
+    }
+    found.sort_by_key(|(position, _)| *position);
     Ok(found)
+}
+
+/// The range from the first to the last of `run`, which is not empty.
+fn joined(run: &[(usize, Range)]) -> Range {
+    let first = &run[0].1;
+    let is_in_one_slot = run.iter().all(|(_, range)| range.slot == first.slot);
+    Range {
+        from: first.from.clone(),
+        to: run[run.len() - 1].1.to.clone(),
+        slot: first.slot.filter(|_| is_in_one_slot),
+    }
 }

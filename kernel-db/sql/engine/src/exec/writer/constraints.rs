@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::Value;
 use crate::cast::{CastContext, fit, is_fitted};
-use crate::catalog::ColumnDef;
+use crate::catalog::{ColumnDef, Table};
 use crate::exec::eval::eval;
 use crate::exec::heads::{self, Fields};
 use crate::exec::truth::truth;
@@ -13,9 +13,25 @@ use crate::exec::{ExecCtx, Frame, entries, keys};
 use crate::plan::{Conflict, ConflictTarget, RowRules};
 use kernel_base::error::{Error, Result};
 
-/// A row that is in the way, and which key it shares with the new one. The key that ON CONFLICT
-/// names comes first: the others count only if it is free. The row under the primary key may end
-/// after `fields`.
+/// The unique keys of a table. Those that ON CONFLICT names come first: the others count only if
+/// these are free.
+#[inline]
+pub(super) fn conflict_targets(
+    table: &Table,
+    conflict: Option<&Conflict>,
+) -> impl Iterator<Item = ConflictTarget> {
+    let named = conflict.map_or(&[][..], |c| &c.targets);
+    let unique = table.indexes.iter().enumerate().filter(|(_, x)| x.unique);
+    let others = (!table.hidden_row_id)
+        .then_some(ConflictTarget::PrimaryKey)
+        .into_iter()
+        .chain(unique.map(|(i, _)| ConflictTarget::Index(i)))
+        .filter(move |target| !named.contains(target));
+    named.iter().copied().chain(others)
+}
+
+/// A row that is in the way, and which key it shares with the new one. The row under the primary
+/// key may end after `fields`.
 pub fn conflict_of(
     rules: &RowRules,
     row: &[Value],
@@ -25,14 +41,7 @@ pub fn conflict_of(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<(Bytes, ConflictTarget)>> {
     let table = &rules.table;
-    let named = conflict.map_or(&[][..], |c| &c.targets);
-    let unique = table.indexes.iter().enumerate().filter(|(_, x)| x.unique);
-    let others = (!table.hidden_row_id)
-        .then_some(ConflictTarget::PrimaryKey)
-        .into_iter()
-        .chain(unique.map(|(i, _)| ConflictTarget::Index(i)))
-        .filter(|target| !named.contains(target));
-    for target in named.iter().copied().chain(others) {
+    for target in conflict_targets(table, conflict) {
         let found = match target {
             ConflictTarget::Index(i) => entries::rival_row(rules, &table.indexes[i], row, ctx)?,
             ConflictTarget::PrimaryKey => {

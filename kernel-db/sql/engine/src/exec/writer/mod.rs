@@ -10,15 +10,17 @@
 //! | index | entries, and their uniqueness | `entries.rs` |
 //! | report | foreign keys, provenance events, AFTER triggers | `report` |
 //!
-//! COPY and a branch's merge store many rows before they index them, so that one request checks
-//! many unique keys (`batches.rs`). A compiled UPDATE decodes only some columns, and evaluates its
-//! constraints in compiled form. [`RowWriter::needs`] says which of these short cuts a plan allows.
+//! A statement with many rows first announces what their writes will lock (`claims.rs`). COPY and a
+//! branch's merge store many rows before they index them (`batches.rs`). A compiled UPDATE decodes
+//! only some columns, and evaluates its constraints in compiled form. [`RowWriter::needs`] says which
+//! of these short cuts a plan allows.
 //!
 //! The plan fits each value to its column's modifier, and the writer only verifies that. A stored row
 //! may already break a modifier. So the writer skips the values that an update keeps, and the rows
 //! that only move in a merge or a rewrite.
 
 mod batches;
+mod claims;
 mod constraints;
 mod encoding;
 mod space;
@@ -32,8 +34,10 @@ use super::policies::{self, Checked};
 use super::violations::UniqueKey;
 use super::{ExecCtx, capture, cost, foreign_keys, keys, row_bytes, triggers};
 use crate::Value;
+use crate::catalog::Table;
 use crate::plan::{RowRules, is_identical};
 pub(super) use batches::RowChange;
+pub(super) use claims::{BATCH_ROWS, Claims, FEW_ROWS, is_about_a_row};
 pub(super) use constraints::{check_modifiers, check_row, conflict_of, duplicate, generate};
 pub(super) use encoding::{check_length, check_type, row_value, stored_row};
 use kernel_base::branch::{Command, Writer};
@@ -175,8 +179,7 @@ impl<'r> RowWriter<'r> {
         check_row(rules, new, ctx)?;
         let key = keys::pooled_row_key(table, new);
         let slot = keys::slot_of(table, new);
-        let is_moved = table.primary_key.iter().any(|at| old[*at] != new[*at])
-            && *key != keys::row_key(table, old);
+        let is_moved = is_moved(table, old, new);
         if is_moved && let Some(rival) = ctx.store.get_to_write(&key, slot)? {
             entries::check_rival_unread(rules, &rival, ctx)?;
             return Err(UniqueKey::primary(table, new).already_exists());
@@ -228,7 +231,7 @@ impl<'r> RowWriter<'r> {
             if index.is_inverted() {
                 entries::exchange(rules, index, (Some(row), None), ctx)?;
             } else if let Some(entry) = Entry::of(rules, index, row, ctx)? {
-                entry.hold(ctx.store)?;
+                entry.hold(ctx)?;
                 ctx.write(&entry.key, entry.slot, RowWrite::Delete)?;
                 if ctx.committed.branch.is_some() {
                     entry.read_freed_values(ctx.store)?;
@@ -341,6 +344,13 @@ impl<'r> RowWriter<'r> {
         capture::write(self.rules, old, new, ctx)?;
         triggers::after_row(self.rules, old, new, ctx)
     }
+}
+
+/// True if an update gives its row another primary key.
+#[inline]
+fn is_moved(table: &Table, old: &[Value], new: &[Value]) -> bool {
+    table.primary_key.iter().any(|at| old[*at] != new[*at])
+        && keys::pooled_row_key(table, old)[..] != keys::pooled_row_key(table, new)[..]
 }
 
 fn updated(old: &[Value], new: &[Value]) -> KeyState {
