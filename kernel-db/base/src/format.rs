@@ -26,6 +26,8 @@ pub enum Format {
     BuiltInNames,
     /// `Database::had_roles`.
     DroppedRoles,
+    /// `Quotas::statement_timeout`.
+    TimeoutQuotas,
     /// `Stage::amendments`: the rows that a rollback keeps.
     RollbackAmendments,
     /// `Table::irreversible`.
@@ -53,6 +55,7 @@ impl Format {
             Self::ColumnCollations => 16,
             Self::BuiltInNames => 16,
             Self::DroppedRoles => 16,
+            Self::TimeoutQuotas => 16,
             Self::RollbackAmendments => 16,
             Self::IrreversibleTables => 16,
             Self::RightStarts => 16,

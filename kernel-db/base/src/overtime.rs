@@ -11,44 +11,54 @@ use bytes::Bytes;
 use crate::error::Result;
 use crate::scratch::ScratchFile;
 
-/// One microsecond for each byte. The default value never grows.
+/// The default value never grows.
 #[derive(Clone, Debug, Default)]
-pub struct Overtime(Option<Arc<AtomicU64>>);
+pub struct Overtime(Option<Arc<Account>>);
+
+#[derive(Debug)]
+struct Account {
+    earned_us: AtomicU64,
+    max: Duration,
+}
 
 impl Overtime {
-    pub fn allowed() -> Self {
-        Self(Some(Arc::default()))
+    pub fn up_to(max: Duration) -> Self {
+        let earned_us = AtomicU64::new(0);
+        Self(Some(Arc::new(Account { earned_us, max })))
     }
 
     pub fn earned(&self) -> Duration {
-        let bytes = self.0.as_ref().map(|bytes| bytes.load(Ordering::Relaxed));
-        Duration::from_micros(bytes.unwrap_or(0))
+        self.0.as_ref().map_or(Duration::ZERO, |account| {
+            Duration::from_micros(account.earned_us.load(Ordering::Relaxed)).min(account.max)
+        })
     }
 
     /// Adds time, unless this is the default value.
     pub fn earn(&self, time: Duration) {
-        if let Some(earned_us) = &self.0 {
-            earned_us.fetch_add(time.as_micros() as u64, Ordering::Relaxed);
+        if let Some(account) = &self.0 {
+            let us = time.as_micros() as u64;
+            account.earned_us.fetch_add(us, Ordering::Relaxed);
         }
     }
 
-    /// Makes writes to `file` earn time.
+    /// Makes each byte that is written to `file` earn a microsecond.
     pub fn meter(&self, file: Box<dyn ScratchFile>) -> Box<dyn ScratchFile> {
-        match self.0.clone() {
-            Some(bytes) => Box::new(Metered { file, bytes }),
-            None => file,
+        if self.0.is_none() {
+            return file;
         }
+        let overtime = self.clone();
+        Box::new(Metered { file, overtime })
     }
 }
 
 struct Metered {
     file: Box<dyn ScratchFile>,
-    bytes: Arc<AtomicU64>,
+    overtime: Overtime,
 }
 
 impl ScratchFile for Metered {
     fn append(&mut self, data: &[u8]) -> Result<()> {
-        self.bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
+        self.overtime.earn(Duration::from_micros(data.len() as u64));
         self.file.append(data)
     }
 

@@ -166,8 +166,7 @@ pub struct ConnInfo {
     /// send a request again (I11). Those that count on from there are new.
     pub given_request: Cell<u64>,
     pub application_name: RefCell<String>,
-    /// 0: the node's own bound. Set by `SET statement_timeout`.
-    pub statement_timeout_ms: Cell<u64>,
+    pub(crate) statement_timeout: Cell<super::StatementTimeout>,
     /// 0: as long as the statement may take. Set by `SET lock_timeout`.
     pub lock_timeout_ms: Cell<u64>,
     /// Transactions of the connection take effect in their order, whatever happens to one of them. Else only while all goes well, and
@@ -201,7 +200,7 @@ impl ConnInfo {
             session,
             given_request: Cell::new(next_request),
             application_name: RefCell::default(),
-            statement_timeout_ms: Cell::new(0),
+            statement_timeout: Cell::default(),
             lock_timeout_ms: Cell::new(0),
             ordered: Cell::new(true),
             is_alone: Cell::new(false),
@@ -228,7 +227,8 @@ impl ConnInfo {
         Arc::clone(&self.scope.borrow())
     }
 
-    pub(crate) fn set_context(&self, context: Context) {
+    pub(crate) fn set_context(&self, mut context: Context) {
+        self.statement_timeout().show_in(&mut context);
         let scope = name_scope(&context);
         if scope != *self.scope() {
             *self.scope.borrow_mut() = Arc::new(scope);
@@ -267,6 +267,8 @@ pub struct Admission {
     /// The settings in it are defaults, which the startup message overrides.
     pub context: Context,
     pub warnings: Vec<Notice>,
+    /// The node's default and the role's quota.
+    pub statement_timeout: super::StatementTimeout,
     /// Counts the connection against its role's quota until it is dropped.
     pub permit: Option<Rc<dyn Any>>,
 }
@@ -357,8 +359,7 @@ pub trait Backend {
     fn admit(&self, login: &Login) -> LocalBoxFuture<'static, Result<Admission>> {
         Box::pin(std::future::ready(Ok(Admission {
             context: Context::of_user(&login.user),
-            warnings: Vec::new(),
-            permit: None,
+            ..Admission::default()
         })))
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::backend::{Access, Column, Isolation, Outcome};
+use super::backend::{Access, Column, Isolation, Notice, Outcome};
 use super::keepalive;
 use super::queue::Reply;
 use super::reader::Reader;
@@ -15,7 +15,7 @@ use kernel_sql_syntax::session::Command;
 use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
 use kernel_sql_types::errors::invalid_setting;
 use kernel_sql_types::settings::{
-    AS_OF, SESSION_AUTHORIZATION, as_of_stamp, check, is_identity, is_snapshot_name, shown,
+    AS_OF, Definition, SESSION_AUTHORIZATION, STATEMENT_TIMEOUT, as_of_stamp, check, definitions, is_identity, is_snapshot_name, shown,
     unrecognized,
 };
 use kernel_sql_types::time::style;
@@ -46,6 +46,7 @@ impl Reader {
         }
         let mut rows = Vec::new();
         let mut warning = None;
+        let mut over_quota = None;
         match command {
             Command::Set { name, value, .. } if name == REQUEST => {
                 let number = self.set_request(value.as_deref())?;
@@ -75,6 +76,7 @@ impl Reader {
                 self.before_setting(name).await?;
                 warning = (*local && !self.in_transaction()).then_some(NO_LOCAL);
                 self.set_any(name, value.as_deref(), *local).await?;
+                over_quota = self.quota_warning(name);
             }
             Command::Reset { name } => {
                 self.before_setting(name).await?;
@@ -98,10 +100,17 @@ impl Reader {
             }
             Command::DiscardNothing { .. } | Command::Transaction(_) => {}
         }
-        Ok(Outcome {
-            rows,
-            ..done(command.tag(), warning)
-        })
+        let mut outcome = done(command.tag(), warning);
+        outcome.notices.extend(over_quota);
+        Ok(Outcome { rows, ..outcome })
+    }
+
+    /// The warning if the role's quota has lowered the setting that was just changed.
+    pub(super) fn quota_warning(&self, name: &str) -> Option<Notice> {
+        if !name.eq_ignore_ascii_case(STATEMENT_TIMEOUT) {
+            return None;
+        }
+        self.info.statement_timeout().warning()
     }
 
     async fn discard_all(&mut self) -> Result<()> {
@@ -248,10 +257,12 @@ impl Reader {
 
     fn show_all(&self) -> Vec<Vec<Value>> {
         let text = |text: &str| Value::Text(text.into());
-        self.settings
-            .all(false)
-            .map(|(name, value)| vec![text(name), text(&value), text("")])
-            .collect()
+        let context = self.info.context();
+        let row = |setting: &Definition| {
+            let value = setting.shown(setting.value(Some(&context)));
+            vec![text(setting.name), text(&value), text("")]
+        };
+        definitions().map(row).collect()
     }
 
     fn reset_all(&mut self) {
@@ -277,10 +288,10 @@ impl Reader {
             .to_owned();
         match changed.name {
             "application_name" => self.info.application_name.borrow_mut().clone_from(&value),
-            "statement_timeout" => self
-                .info
-                .statement_timeout_ms
-                .set(value.parse().unwrap_or(0)),
+            STATEMENT_TIMEOUT => {
+                let timeout = self.info.statement_timeout().with_session(&self.settings);
+                self.info.set_statement_timeout(timeout);
+            }
             "lock_timeout" => self.info.lock_timeout_ms.set(value.parse().unwrap_or(0)),
             "client_min_messages" => self
                 .queue

@@ -125,6 +125,7 @@ impl Reader {
                 Some(SettingChange { name, value, local }) => {
                     let changed = self.settings.assign(&name, value, local)?;
                     self.took_effect_all(changed.as_slice());
+                    outcome.notices.extend(self.quota_warning(&name));
                 }
                 None => match Drawn::from_notice(&notice) {
                     Some(drawn) => self.queue.sequences.borrow_mut().record(drawn),

@@ -50,6 +50,7 @@ mod settings;
 mod simple;
 mod standing;
 mod startup;
+mod statement_timeout;
 mod utility;
 mod writer;
 
@@ -69,4 +70,5 @@ pub use pipelined::Pipelined;
 pub use server::{Limits, Server, serve};
 pub use settings::{SERVER_VERSION, WINDOW};
 pub use standing::{Registration, StandingCall, StandingStart, cannot_stand, has_rows};
+pub use statement_timeout::StatementTimeout;
 pub use writer::flush_after;

@@ -385,7 +385,9 @@ async fn start(
     for (name, value) in std::mem::take(&mut context.settings) {
         hello.settings.inherit(name, value);
     }
+    let timeout = admission.statement_timeout.with_session(&hello.settings);
     hello.warnings.extend(admission.warnings);
+    hello.warnings.extend(timeout.warning());
     let key = if hello.long_keys {
         SecretKey::Bytes(Bytes::copy_from_slice(&rand::random::<[u8; 32]>()))
     } else {
@@ -408,6 +410,7 @@ async fn start(
         return Ok(None);
     }
     let started = Started::new(pid, login.client.clone(), hello, context);
+    started.info.set_statement_timeout(timeout);
     Ok(Some(Started {
         _permit: admission.permit,
         ..started

@@ -223,7 +223,7 @@ mod tests {
         let changed: Vec<_> = settings.reset().into_iter().map(|c| c.name).collect();
         assert_eq!(changed, ["application_name", "statement_timeout"]);
         assert_eq!(settings.get("application_name").unwrap(), "psql");
-        assert_eq!(settings.get("statement_timeout").unwrap(), "0");
+        assert_eq!(settings.get("statement_timeout").unwrap(), "30000");
     }
 
     #[test]

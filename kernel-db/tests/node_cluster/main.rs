@@ -63,6 +63,7 @@ mod snapshots;
 mod space;
 mod stalled_disk;
 mod standing;
+mod statement_timeout;
 mod stored_text;
 mod strangers;
 mod streams;

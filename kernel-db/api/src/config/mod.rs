@@ -180,8 +180,8 @@ settings! {
     /// written, a procedure statement, or a few hundred bytes of a large value. The default takes a
     /// few milliseconds, well below the election timeout.
     run_limit_steps: u64 = 50_000;
-    /// Milliseconds after which a statement is cancelled. If its commit may have started, the
-    /// client is told that the outcome is unknown.
+    /// Milliseconds after which a statement is cancelled, unless its session has set
+    /// `statement_timeout`. A large statement that makes progress gets more time.
     statement_timeout_ms: u64 = 30_000;
     /// Milliseconds for which a node retries a statement while its partition has no leader. It
     /// should be longer than a failover.

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 use super::Jobs;
 use super::statement::{description, one_row};
 use crate::cluster::Schedule;
-use crate::gateway::statement_timeout;
 use kernel_api::records::Step;
 use kernel_base::error::{Error, Result};
 use kernel_host::tasks::spawn_blocking;
@@ -40,7 +39,7 @@ impl Jobs {
         let [bound] = txn else { return None };
         let (step, params) = (step_of(bound)?, bound.params.clone());
         let (jobs, info) = (Rc::clone(self), Rc::clone(info));
-        let deadline = Instant::now() + statement_timeout(&self.cluster.config, &info);
+        let deadline = Instant::now() + info.statement_timeout().duration();
         let run = async move {
             let row = jobs.run_step(&info, step, &params, deadline);
             let row = tokio::time::timeout_at(deadline, row).await;

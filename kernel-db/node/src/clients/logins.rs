@@ -16,7 +16,7 @@ use kernel_base::owner;
 use kernel_base::transaction::DEFAULT_USER;
 use kernel_host::clock::wall_us;
 use kernel_host::resources::accounts::ConnectionPermit;
-use kernel_pg_server::{Admission, Login, Method};
+use kernel_pg_server::{Admission, Login, Method, StatementTimeout};
 use kernel_sql::audit::{AuditEvent, AuditRecord};
 use kernel_sql::catalog::{Actor, Catalog, DEFAULT_CTYPE, DEFAULT_DATABASE, Database};
 use kernel_sql::settings::{IS_SUPERUSER, ROLE, SESSION_AUTHORIZATION, name_scope};
@@ -159,9 +159,15 @@ impl Logins {
             &context,
             login.relay.as_deref(),
         )?) as _);
+        let statement_timeout = StatementTimeout {
+            default_ms: self.cluster.config.statement_timeout_ms,
+            session_ms: None,
+            quota_ms: catalog.statement_timeout_quota(context.account()),
+        };
         Ok(Admission {
             context,
             warnings,
+            statement_timeout,
             permit,
         })
     }

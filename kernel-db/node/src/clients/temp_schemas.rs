@@ -56,8 +56,7 @@ impl TempSchemas {
     pub async fn run(self: Rc<Self>) {
         loop {
             let woken = tokio::time::timeout(SWEEP_INTERVAL, self.sweep.notified()).await;
-            self.connections
-                .terminate_in_dropped_databases(&self.schema.catalog());
+            self.connections.follow_catalog(&self.schema.catalog());
             // One loop is enough for the periodic sweep.
             if woken.is_err() && self.cluster.event_loop.index() != FIRST {
                 continue;

@@ -60,6 +60,8 @@ pub use txn_env::start_transactions;
 
 /// Between two attempts while a group has no leader: short beside an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(15);
+/// The longest search for a leader.
+const SEARCH_MAX: Duration = Duration::from_secs(30);
 
 /// Kernel's own work on one group.
 #[derive(Clone)]
@@ -267,12 +269,12 @@ impl Cluster {
         &'a self,
         group: u32,
         work: &'a MaintenanceWork,
-        deadline: Instant,
+        mut deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<Bytes>> {
         Box::pin(async move {
             loop {
                 match self.attempt_maintenance(group, work).await {
-                    Err(error) if is_routing(&error) && Instant::now() < deadline => {
+                    Err(error) if is_routing(&error) && may_search_on(&mut deadline) => {
                         self.pause(group, &error).await
                     }
                     result => return result,
@@ -286,7 +288,7 @@ impl Cluster {
         &self,
         group: u32,
         body: call::Body,
-        deadline: Instant,
+        mut deadline: Instant,
     ) -> Result<(u64, answer::Body)> {
         loop {
             let (node, attempt) = match self.leader_of(group) {
@@ -303,7 +305,7 @@ impl Cluster {
                 Leader::Unknown => (0, self.no_leader(group)),
             };
             match attempt.await {
-                Err(error) if is_routing(&error) && Instant::now() < deadline => {
+                Err(error) if is_routing(&error) && may_search_on(&mut deadline) => {
                     self.pause(group, &error).await
                 }
                 result => return Ok((node, result?)),
@@ -416,4 +418,12 @@ fn leader_in(detail: &str) -> Option<u64> {
 
 fn unexpected_response(node: u64) -> Error {
     Error::internal(format!("node {node} sent an unexpected response"))
+}
+
+/// True if there is time to look for a leader again. The first call shortens a far deadline: the
+/// search ignores a cancel, so it must end even for a statement without a timeout.
+fn may_search_on(deadline: &mut Instant) -> bool {
+    let now = Instant::now();
+    *deadline = (*deadline).min(now + SEARCH_MAX);
+    now < *deadline
 }

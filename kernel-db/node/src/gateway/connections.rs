@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::protocol::{SignalBackend, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_host::peers::OnLoss;
-use kernel_pg_server::{Activity, ConnInfo};
+use kernel_pg_server::{Activity, ConnInfo, StatementTimeout};
 use kernel_sql::catalog::{Catalog, Object};
 use kernel_sql::cluster::Signal;
 
@@ -206,9 +206,20 @@ impl Connections {
         }
     }
 
+    /// Applies changes of the catalogue to the open connections.
+    pub fn follow_catalog(&self, catalog: &Catalog) {
+        self.terminate_in_dropped_databases(catalog);
+        for Connection { info, .. } in self.connections.borrow().values().map(Rc::as_ref) {
+            info.set_statement_timeout(StatementTimeout {
+                quota_ms: catalog.statement_timeout_quota(info.account),
+                ..info.statement_timeout()
+            });
+        }
+    }
+
     /// DROP DATABASE misses a connection that begins while it runs, or whose node is cut off.
     /// The counts of dropped databases go too.
-    pub fn terminate_in_dropped_databases(&self, catalog: &Catalog) {
+    fn terminate_in_dropped_databases(&self, catalog: &Catalog) {
         self.ended
             .borrow_mut()
             .retain(|database, _| catalog.object(*database).is_some());

@@ -30,13 +30,12 @@ use super::order::{Order, Ticket};
 use super::plans::{CachedPlan, work_of};
 use super::submit::{Txn, failed};
 use super::target::{Target, runs_at_gateway};
-use super::{Gateway, StatementCounter, lock_wait, statement_timeout};
+use super::{Gateway, StatementCounter, lock_wait};
 use crate::event_loop::ReplySink;
 use kernel_base::error::{Error, Result};
 use kernel_host::tasks::spawn_local;
 use kernel_pg_server::{ConnInfo, DirectCalls, DirectReply, Lane, Outcome, Statement};
 use kernel_replication::partition::{Request, Task, Waited};
-use kernel_replication::txn_manager::Overtime;
 use kernel_sql::Value;
 use kernel_sql::transaction::SqlTransaction;
 
@@ -86,7 +85,7 @@ struct Call {
     began: Instant,
     deadline: Instant,
     /// These three are the connection's settings when the call was sent.
-    may_overrun: bool,
+    timeout: kernel_pg_server::StatementTimeout,
     ordered: bool,
     lock_wait: Option<std::time::Duration>,
     ticket: Ticket,
@@ -220,13 +219,14 @@ impl Calls {
 
     fn start(&self, gateway: &Gateway, work: Work, group: u32, session: Option<(u128, u64)>) {
         let (info, began) = (&self.info, Instant::now());
+        let timeout = info.statement_timeout();
         let call = Call {
             work,
             group,
             session,
             began,
-            deadline: began + statement_timeout(&gateway.config, info),
-            may_overrun: info.statement_timeout_ms.get() == 0,
+            deadline: began + timeout.duration(),
+            timeout,
             ordered: info.ordered.get(),
             lock_wait: lock_wait(info),
             ticket: self.order.enter(),
@@ -303,10 +303,7 @@ impl Calls {
             cancel: call.work.cancel,
             began: call.began,
             deadline: call.deadline,
-            overtime: match call.may_overrun {
-                true => Overtime::allowed(),
-                false => Overtime::default(),
-            },
+            overtime: call.timeout.overtime(),
             info: Rc::clone(&self.info),
             ordered: call.ordered,
             access: kernel_pg_server::Access::ReadWrite,

@@ -52,7 +52,7 @@ use kernel_host::peers::Peers;
 use kernel_host::peers::placement::Placement;
 use kernel_host::resources::statement as metering;
 use kernel_pg_server::{self as pg, ConnInfo, Effect};
-use kernel_replication::txn_manager::{Overtime, TxnManager};
+use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::catalog::{Actor, Catalog, NameScope};
 use kernel_sql::errors::result_type_changed;
 use kernel_sql::functions::is_missing_built_in;
@@ -385,27 +385,10 @@ impl Gateway {
     }
 }
 
-/// How long a statement of the connection may take.
-pub fn statement_timeout(config: &NodeConfig, info: &ConnInfo) -> Duration {
-    let ms = match info.statement_timeout_ms.get() {
-        0 => config.statement_timeout_ms,
-        wanted => wanted.min(config.statement_timeout_ms),
-    };
-    Duration::from_millis(ms)
-}
-
 /// Whether the statement is an INSERT into a table with triggers.
 pub fn inserts_with_triggers(statement: &pg::Statement) -> bool {
     let plan = statement.handle.downcast_ref::<CachedPlan>();
     plan.is_some_and(|plan| plan.prepared.inserts_with_triggers())
-}
-
-/// A timeout that the client has set is exact. The node's own grows for a statement that writes much.
-fn overtime(info: &ConnInfo) -> Overtime {
-    match info.statement_timeout_ms.get() {
-        0 => Overtime::allowed(),
-        _ => Overtime::default(),
-    }
 }
 
 /// How long the connection's statements may wait for one lock.

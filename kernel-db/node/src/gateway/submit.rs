@@ -18,7 +18,7 @@ use super::reshape::{Described, described, show_columns};
 use super::snapshot::{ReadScope, SnapshotRead};
 use super::target::{Target, is_plain_read, runs_at_gateway};
 use super::txn::cancelled_by;
-use super::{Gateway, lock_wait, statement_timeout};
+use super::{Gateway, lock_wait};
 use kernel_base::error::{Error, Restart, Result, caught};
 use kernel_pg_server::{Access, Bound, ConnInfo, Failed, Lane, Outcome};
 use kernel_replication::partition::Unsent;
@@ -107,8 +107,8 @@ impl Gateway {
                 || session.is_some_and(|(_, number)| number == info.given_request.get()),
             cancel: connection.flag(),
             began,
-            deadline: began + statement_timeout(&self.config, info),
-            overtime: super::overtime(info),
+            deadline: began + info.statement_timeout().duration(),
+            overtime: info.statement_timeout().overtime(),
             info: Rc::clone(info),
             ordered: info.ordered.get(),
             access: info.access.get(),
@@ -170,9 +170,7 @@ impl Gateway {
                 ticket.answered();
             }
             txn.check_wanted()?;
-            let give_up = txn
-                .deadline
-                .min(ticket.searches_since(submitted) + patience);
+            let give_up = txn.end().min(ticket.searches_since(submitted) + patience);
             if Instant::now() >= give_up {
                 return Err(error);
             }
@@ -240,7 +238,8 @@ impl Gateway {
 
     /// Makes the next attempt worth it.
     async fn recover(&self, txn: &mut Txn, error: &Error, give_up: Instant) -> Result<()> {
-        let (cancel, deadline) = (Arc::clone(&txn.cancel), txn.deadline);
+        let cancel = Arc::clone(&txn.cancel);
+        let deadline = txn.end();
         tokio::select! {
             recovered = self.find_leader_or_schema(txn, error, give_up) => recovered,
             // A change of the schema may wait for somebody's locks.
@@ -440,10 +439,15 @@ impl Txn {
         }
     }
 
+    /// The deadline with the overtime so far.
+    fn end(&self) -> Instant {
+        self.deadline + self.overtime.earned()
+    }
+
     /// An error if nobody wants another attempt.
     fn check_wanted(&self) -> Result<()> {
-        if Instant::now() >= self.deadline {
-            return Err(timed_out(false));
+        if Instant::now() >= self.end() {
+            return Err(timed_out());
         }
         match self.cancel.load(Ordering::Relaxed) {
             true => Err(Error::cancelled()),
@@ -451,7 +455,8 @@ impl Txn {
         }
     }
 
-    /// Ends `attempt` when the statement's time is over.
+    /// Ends `attempt` when the statement's time is over. An attempt that may be committing reports
+    /// its own outcome, however late that is. A failed leader or node still ends it.
     async fn in_time(
         &self,
         attempt: impl Future<Output = Result<Vec<Outcome>>>,
@@ -462,21 +467,22 @@ impl Txn {
             if let Ok(result) = tokio::time::timeout_at(end, attempt.as_mut()).await {
                 return result;
             }
-            end = self.deadline + self.overtime.earned();
+            end = self.end();
             if Instant::now() >= end {
                 break;
             }
         }
         self.cancel.store(true, Ordering::Relaxed);
         let writes = |plan: &Arc<CachedPlan>| plan.prepared.writes();
-        match tokio::time::timeout(CANCEL_WAIT, attempt).await {
-            Ok(Err(error)) if error.sqlstate() == sqlstate::QUERY_CANCELED => Err(timed_out(false)),
-            // It may have been over at that moment.
-            Ok(result) => result,
-            Err(_) => Err(timed_out(
-                self.plans.iter().any(writes) && !self.harmless.get(),
-            )),
+        loop {
+            match tokio::time::timeout(CANCEL_WAIT, attempt.as_mut()).await {
+                Ok(Err(error)) if error.sqlstate() == sqlstate::QUERY_CANCELED => break,
+                Ok(result) => return result,
+                Err(_) if self.plans.iter().any(writes) && !self.harmless.get() => {}
+                Err(_) => break,
+            }
         }
+        Err(timed_out())
     }
 
     /// Its client cancelled it, or is gone.
@@ -556,12 +562,7 @@ fn began_to_write() -> Error {
         .hint("the schema changed since the statement was prepared: prepare it again")
 }
 
-fn timed_out(writes: bool) -> Error {
-    if writes {
-        return Error::unknown(
-            "canceling statement due to statement timeout; its outcome is unknown",
-        );
-    }
+fn timed_out() -> Error {
     Error::new(
         sqlstate::QUERY_CANCELED,
         "canceling statement due to statement timeout",

@@ -3,7 +3,6 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::{Awaited, StandingCall, StandingStart};
 use crate::backend::{Access, Bound, Column, Effect, Statement};
@@ -102,10 +101,10 @@ pub(crate) async fn run(
                         .hint("AWAIT a call with PUSH only after its end, to learn the reason"),
                 );
             }
-            let ms = Some(reader.info.statement_timeout_ms.get()).filter(|ms| *ms > 0);
+            let timeout = reader.info.statement_timeout().of_session();
             Awaited::One {
                 call,
-                timeout: ms.map(|ms| Box::pin(tokio::time::sleep(Duration::from_millis(ms)))),
+                timeout: timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout))),
             }
         }
         Standing::AwaitAll => await_all(reader, &bound?.params)?,

@@ -253,6 +253,8 @@ impl TxnManager {
             number,
             fingerprint: asker.map_or_else(Bytes::new, |asker| asker.trailer().to_vec().into()),
         });
+        // The search ignores a cancel, so it must end even for a statement without a timeout.
+        let deadline = deadline.min(self.now() + SETTLE_WITHIN);
         loop {
             match self.call_once(home, work.clone()).await {
                 Ok(Answer::Known(messages::ResponseRecord { recorded })) => return Ok(recorded),

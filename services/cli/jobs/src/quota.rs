@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use cli_console::table;
 use dbos_client::ServerKind;
 use dbos_operation::{Failure, Result, db};
-use dbos_text::units;
+use dbos_text::{times, units};
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 
@@ -49,6 +49,9 @@ struct Limits {
     /// Memory of all its running statements on each node, such as 512M
     #[arg(long, value_name = "SIZE", value_parser = size)]
     statement_memory: Option<Limit>,
+    /// The longest time of one statement, such as 10m
+    #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
+    statement_timeout: Option<Limit>,
     /// Bytes of its tables, files, queues and topics, such as 10G
     #[arg(long, value_name = "SIZE", value_parser = size)]
     storage: Option<Limit>,
@@ -76,6 +79,11 @@ fn number(text: &str) -> Result<Limit, &'static str> {
 fn size(text: &str) -> Result<Limit, String> {
     let parsed = (text != "none").then(|| units::size(text)).transpose()?;
     Ok(Limit(parsed.map(|bytes| bytes as i64)))
+}
+
+fn milliseconds(text: &str) -> Result<Limit, String> {
+    let parsed = (text != "none").then(|| times::duration(text)).transpose()?;
+    Ok(Limit(parsed.map(|time| time.as_millis() as i64)))
 }
 
 #[derive(Clone, Copy)]
@@ -115,6 +123,7 @@ async fn set(
     let of_kernel = [
         ("connections", limits.connections),
         ("statement_memory", limits.statement_memory),
+        ("statement_timeout", limits.statement_timeout),
         ("storage", limits.storage),
     ];
     let of_jobs = [
@@ -168,13 +177,13 @@ async fn list(client: &Client, server: Server, role: Option<&str>, json: bool) -
         for row in client.query(&sql, &[&role]).await? {
             let (role, quota, pool): (&str, &str, Option<i32>) =
                 (row.get(0), row.get(1), row.get(2));
-            let has_unit = !json && ["statement_memory", "storage"].contains(&quota);
             let shown = |column: usize| {
                 let number = json!(row.get::<_, Option<i64>>(column));
-                if has_unit {
-                    Value::from(table::cell("memory", &number))
-                } else {
-                    number
+                match quota {
+                    _ if json || number.is_null() => number,
+                    "statement_memory" | "storage" => Value::from(table::cell("memory", &number)),
+                    "statement_timeout" => Value::from(format!("{number} ms")),
+                    _ => number,
                 }
             };
             quotas.push(json!({"role_name": role, "quota": quota, "pool": pool, "limit": shown(3), "used": shown(4)}));

@@ -15,7 +15,9 @@ const SIZES = ["statement_memory", "storage"];
  */
 function amountColumn(title, name) {
   const cell = (/** @type {Row} */ row) =>
-    (SIZES.includes(row.quota) ? format.bytes : format.count)(row[name]);
+    row.quota === "statement_timeout"
+      ? format.duration(row[name])
+      : (SIZES.includes(row.quota) ? format.bytes : format.count)(row[name]);
   return { title, kind: "number", cell };
 }
 

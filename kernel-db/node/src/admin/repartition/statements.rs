@@ -12,7 +12,6 @@ use super::Repartitioning;
 use super::record::Record;
 use super::{bounds, lock_layout, slot_copy};
 use crate::admin::statement::{description, one_row};
-use crate::gateway::statement_timeout;
 use kernel_base::branch::registry::Kind;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
@@ -69,7 +68,7 @@ impl Repartitioning {
         statement: Repartition,
         params: &[Value],
     ) -> Result<Vec<Value>> {
-        let bounds = bounds(statement_timeout(&self.cluster.config, info));
+        let bounds = bounds(info.statement_timeout().duration());
         self.schema.refresh(bounds.end().into()).await?;
         let catalog = self.schema.catalog().scoped(&info.scope());
         catalog.require_superuser("repartition the cluster")?;

@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -48,6 +49,11 @@ struct Dynamic {
 }
 
 impl Dynamic {
+    /// True if it was cancelled, or its time is up.
+    fn is_over(&self) -> bool {
+        self.bounds.cancel.load(Ordering::Relaxed) || Instant::now().into_std() >= self.bounds.end()
+    }
+
     /// DDL reads under exclusive locks, and needs no more than READ COMMITTED.
     fn isolation(&self) -> Isolation {
         let context = self.context.as_deref();
@@ -113,12 +119,11 @@ impl Gateway {
 
     fn attempts<'a>(&'a self, dynamic: &'a Dynamic) -> LocalBoxFuture<'a, Result<Vec<Outcome>>> {
         Box::pin(async move {
-            let deadline = dynamic.bounds.end();
             dynamic.harmless.set(true);
             if let Some(request) = dynamic.request.filter(|_| dynamic.may_repeat)
                 && let Some(stored) = self
                     .txns
-                    .stored_anywhere(request, dynamic.fingerprint, deadline)
+                    .stored_anywhere(request, dynamic.fingerprint, dynamic.bounds.end())
                     .await?
             {
                 return self.repeated(&stored);
@@ -126,7 +131,7 @@ impl Gateway {
             let mut pause_us = 500;
             loop {
                 match self.attempt_dynamic(dynamic).await {
-                    Err(error) if may_pass(&error) && Instant::now().into_std() < deadline => {}
+                    Err(error) if may_pass(&error) && !dynamic.is_over() => {}
                     result => return result,
                 }
                 tokio::time::sleep(Duration::from_micros(rand::random_range(0..pause_us))).await;
@@ -159,6 +164,10 @@ impl Gateway {
         };
         let mut done: Vec<Outcome> = done.into_iter().map(Outcome::from).collect();
         Outcome::hold(&mut done, &self.peers.unsent)?;
+        if dynamic.bounds.cancel.load(Ordering::Relaxed) {
+            // This task outlives its statement, whose client may have got 57014 already.
+            return Err(Error::cancelled());
+        }
         dynamic.harmless.set(false);
         let ended = self.commit_open(open, record, &dynamic.bounds).await;
         dynamic

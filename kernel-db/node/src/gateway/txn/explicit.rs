@@ -19,7 +19,7 @@ use crate::gateway::plans::{CachedPlan, work_of};
 use crate::gateway::reshape::{Described, described, show_columns};
 use crate::gateway::snapshot::{ReadScope, SnapshotRead};
 use crate::gateway::submit::plan_of;
-use crate::gateway::{Connection, Gateway, lock_wait, statement_timeout};
+use crate::gateway::{Connection, Gateway, lock_wait};
 use kernel_base::branch::REPORTS_READS;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
@@ -187,11 +187,11 @@ impl Gateway {
 
     /// The bounds of a statement that begins now.
     fn bounds(&self, connection: &Connection) -> Bounds {
+        let timeout = connection.info.statement_timeout();
         Bounds {
             cancel: connection.flag(),
-            deadline: (Instant::now() + statement_timeout(&self.config, &connection.info))
-                .into_std(),
-            overtime: crate::gateway::overtime(&connection.info),
+            deadline: (Instant::now() + timeout.duration()).into_std(),
+            overtime: timeout.overtime(),
             lock_wait: lock_wait(&connection.info),
         }
     }

@@ -30,8 +30,9 @@ use kernel_sql::transaction::{Backfill, schema_changed};
 const FILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// No leader parks a gateway transaction, so its `wait_for_change` polls.
 const POLL_EVERY: Duration = Duration::from_millis(50);
-/// No client tries a request again after so long.
+/// A client repeats a request within this time, unless it has set [`LATE_RETRIES`].
 pub(in crate::gateway) const REPEATED_WITHIN: Duration = Duration::from_secs(60);
+const LATE_RETRIES: &str = "dbos_client.late_retries";
 
 impl Gateway {
     /// Runs to its end, over as many attempts as it takes until the deadline. `home`: where it is recorded if it is numbered.
@@ -187,6 +188,7 @@ impl Gateway {
     pub(in crate::gateway) fn may_have_moved(&self, txn: &Txn) -> bool {
         txn.may_repeat
             && (self.schema.age() < REPEATED_WITHIN
+                || txn.context().setting(LATE_RETRIES) == Some("on")
                 || self.placement.partitions() != self.config.partitions)
             && txn.plans.iter().any(|plan| plan.prepared.writes())
     }

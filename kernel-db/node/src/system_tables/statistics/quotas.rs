@@ -22,7 +22,7 @@ pub(super) fn account_parts() -> Rows {
     numbers.map(|row| row.map(int8).into()).collect()
 }
 
-/// Three rows for each role that can have quotas. The busiest node gives the use of the first two.
+/// Four rows for each role that can have quotas. The busiest node gives the use of the first two.
 pub(super) fn rows(parts: &Rows, stored: &HashMap<u32, u64>, catalog: &Catalog) -> Rows {
     let mut rows = Rows::new();
     for role in catalog.roles().filter(|role| !role.is_predefined()) {
@@ -41,17 +41,20 @@ pub(super) fn rows(parts: &Rows, stored: &HashMap<u32, u64>, catalog: &Catalog) 
                 .filter_map(|part| part.get(column))
                 .map(unsigned)
                 .max()
+                .unwrap_or(0)
         };
+        let stored = stored.get(&oid).copied().unwrap_or(0);
         for (name, limit, used) in [
-            ("connections", quotas.connections, most(1)),
-            ("statement_memory", quotas.statement_memory, most(2)),
-            ("storage", quotas.storage, stored.get(&oid).copied()),
+            ("connections", quotas.connections, Some(most(1))),
+            ("statement_memory", quotas.statement_memory, Some(most(2))),
+            ("statement_timeout", quotas.statement_timeout, None),
+            ("storage", quotas.storage, Some(stored)),
         ] {
             rows.push(vec![
                 role.name.as_str().into(),
                 name.into(),
                 limit.map_or(Value::Null, int8),
-                int8(used.unwrap_or(0)),
+                used.map_or(Value::Null, int8),
             ]);
         }
     }

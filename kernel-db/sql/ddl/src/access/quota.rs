@@ -3,8 +3,10 @@
 use super::role_oid;
 use crate::Change;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_sql_engine::catalog::{BOOTSTRAP_ROLE, Role};
 use kernel_sql_syntax::ddl::access::RoleSpec;
+use kernel_sql_types::settings::{STATEMENT_TIMEOUT, check};
 
 pub(super) fn set_quota(
     change: &Change<'_>,
@@ -18,6 +20,10 @@ pub(super) fn set_quota(
     }
     if value.is_some() {
         check_possible(role)?;
+        if name == STATEMENT_TIMEOUT && !change.may_write(Format::TimeoutQuotas) {
+            let error = Error::unsupported("the quota statement_timeout during an upgrade");
+            return Err(error.hint("finish the upgrade"));
+        }
         if let Some(holder) = role
             .quotas
             .shared_with
@@ -34,14 +40,12 @@ pub(super) fn set_quota(
         }
     }
     let quotas = &mut role.quotas;
-    let (field, parse) = (
-        quotas.named(name)?,
-        if name == "connections" {
-            connections
-        } else {
-            bytes
-        },
-    );
+    let field = quotas.named(name)?;
+    let parse = match name {
+        "connections" => connections,
+        STATEMENT_TIMEOUT => milliseconds,
+        _ => bytes,
+    };
     *field = value.map(parse).transpose()?;
     if quotas.storage.is_none() {
         (quotas.external_storage, quotas.measured_storage) = (None, None);
@@ -83,6 +87,14 @@ fn connections(text: &str) -> Result<u64> {
         .ok()
         .and_then(|limit| u64::try_from(limit).ok());
     limit.ok_or_else(|| Error::invalid_parameter(format!("invalid connection limit: {text}")))
+}
+
+fn milliseconds(text: &str) -> Result<u64> {
+    let ms = check(STATEMENT_TIMEOUT, Some(text))?.and_then(|ms| ms.parse().ok());
+    ms.filter(|ms| *ms > 0).ok_or_else(|| {
+        Error::invalid_parameter("the quota statement_timeout must be at least 1 ms")
+            .hint("NONE removes a quota")
+    })
 }
 
 fn bytes(text: &str) -> Result<u64> {

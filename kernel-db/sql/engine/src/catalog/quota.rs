@@ -17,6 +17,9 @@ pub struct Quotas {
     pub connections: Option<u64>,
     /// Bytes of all its running statements on each node.
     pub statement_memory: Option<u64>,
+    /// Milliseconds that one statement may run, whatever its session sets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub statement_timeout: Option<u64>,
     /// Bytes of its tables in one replica, and `external_storage`.
     pub storage: Option<u64>,
     /// Bytes that services store for the role in their own tables, as they have reported them.
@@ -37,14 +40,13 @@ impl Quotas {
         Ok(match name {
             "connections" => &mut self.connections,
             "statement_memory" => &mut self.statement_memory,
+            "statement_timeout" => &mut self.statement_timeout,
             "storage" => &mut self.storage,
             "external_storage" => &mut self.external_storage,
             "measured_storage" => &mut self.measured_storage,
             _ => {
-                return Err(
-                    Error::invalid_parameter(format!("unknown quota \"{name}\""))
-                        .hint("a role has the quotas connections, statement_memory and storage"),
-                );
+                let hint = "use connections, statement_memory, statement_timeout or storage";
+                return Err(Error::invalid_parameter(format!("unknown quota \"{name}\"")).hint(hint));
             }
         })
     }

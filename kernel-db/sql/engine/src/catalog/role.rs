@@ -108,6 +108,11 @@ impl Catalog {
         holder.filter(|role| role.quotas.storage.is_some()).cloned()
     }
 
+    /// The milliseconds that a statement of `role` may run.
+    pub fn statement_timeout_quota(&self, role: u32) -> Option<u64> {
+        self.quota_holder(role)?.quotas.statement_timeout
+    }
+
     /// The role whose quotas apply to `role`. None for `dbos`, which has none.
     pub fn quota_holder(&self, role: u32) -> Option<&Arc<Role>> {
         if role == 0 || role == BOOTSTRAP_ROLE {

@@ -210,7 +210,7 @@ pub(super) static GENERAL: &[Definition] = &[
     }),
     fixed("ssl", "off", "bool"),
     reported(always_on("standard_conforming_strings")),
-    time("statement_timeout", "0"),
+    time("statement_timeout", "30000"),
     flag("synchronize_seqscans", "on"),
     free("synchronous_commit", "on", "enum", synchronous_commit),
     free("tcp_keepalives_count", "6", "integer", integer),

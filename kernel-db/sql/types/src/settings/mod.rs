@@ -80,6 +80,8 @@ pub fn purpose(setting: &str) -> Option<String> {
 /// The value `replica` suspends foreign keys and ordinary triggers.
 pub const REPLICATION_ROLE: &str = "session_replication_role";
 
+pub const STATEMENT_TIMEOUT: &str = "statement_timeout";
+
 /// The setting of SET ROLE.
 pub const ROLE: &str = "role";
 pub const SESSION_AUTHORIZATION: &str = "session_authorization";
