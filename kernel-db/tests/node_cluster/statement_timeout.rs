@@ -7,7 +7,7 @@ use testkit::raw;
 use testkit::sql::{connect, eventually};
 use tokio_postgres::{Client, NoTls};
 
-use crate::cluster::{Cluster, query, state};
+use crate::cluster::{Cluster, query, state, until_runs};
 
 const SHOW: &str = "SHOW statement_timeout";
 
@@ -109,4 +109,37 @@ async fn a_commit_that_outlasts_its_timeout_and_a_cancel_succeeds() {
     tokio::join!(query(&client, update), resume);
     query(&client, "RESET statement_timeout").await;
     assert_eq!(query(&client, "SELECT v FROM t WHERE k = 1").await, "2");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_running_statement_keeps_its_old_versions_beyond_the_history_window() {
+    let outlast = async |window_s: u64| {
+        let cluster = Cluster::prepare_steady(2, 2, 1, Durability::Memory)
+            .configured(|config| {
+                config.history_window_s = window_s;
+                config.statement_timeout_ms = 8000;
+            })
+            .started();
+        let reader = cluster.connect(1).await;
+        let writer = cluster.connect(2).await;
+        cluster.ready(&reader).await;
+        let setup = "CREATE TABLE t (k int4 PRIMARY KEY, v int4);
+            INSERT INTO t SELECT g, 1 FROM generate_series(1, 40) g;
+            CREATE FUNCTION late_sum() RETURNS int8 STABLE LANGUAGE plpgsql AS $$ BEGIN
+                PERFORM pg_sleep(15);
+                RETURN (SELECT sum(v) FROM t);
+            END $$";
+        query(&reader, setup).await;
+        query(&reader, "SET statement_timeout = 0").await;
+        let overwrite = async {
+            until_runs(&writer, "SELECT late_sum").await;
+            for _ in 0..3 {
+                tokio::time::sleep(Duration::from_secs(3)).await;
+                query(&writer, "UPDATE t SET v = v + 1").await;
+            }
+        };
+        let (sum, ()) = tokio::join!(query(&reader, "SELECT late_sum()"), overwrite);
+        assert_eq!(sum, "40", "window {window_s}");
+    };
+    tokio::join!(outlast(8), outlast(0));
 }

@@ -257,8 +257,7 @@ settings! {
     /// Bytes of RocksDB's write buffers, shared by all partitions of the node.
     write_buffer_bytes: u64 = 256 << 20;
     /// Seconds for which old row versions are kept for AS OF SYSTEM TIME and `dbos cluster
-    /// rollback`. 0 disables both: old versions are then kept only while a snapshot is open, and
-    /// for at most `statement_timeout_ms`.
+    /// rollback`. 0 disables both: old versions are then kept only while a snapshot is open.
     history_window_s: u64 = 300;
     /// Days for which rows stay in the audit table. 0: for ever. The node with the shortest time
     /// decides.

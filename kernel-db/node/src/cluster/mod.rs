@@ -5,7 +5,7 @@
 //! * `replicas` serves such work when it concerns a replica of this node.
 //! * `txn_env` is the transaction manager's way to the partitions. `overlays` carries its short reads.
 //! * [`Snapshots`] chooses a timestamp to read at, and [`ClusterStore`] reads all partitions at it.
-//! * `kept` is the list of named snapshots. A [`SnapshotHold`] adds the snapshot of a long dump.
+//! * `kept` is the list of named snapshots. `hold` adds the snapshots that stay open for long.
 //! * [`Branches`] reads and writes the registry of branches.
 //! * [`Schema`] is this loop's copy of the catalogue.
 
@@ -40,7 +40,6 @@ use crate::event_loop::EventLoop;
 use crate::protocol::{Maintain, SnapshotAt, SnapshotTs, Transact, answer, call, maintain};
 pub use branches::{Branches, Reach};
 pub use heartbeats::decode_heartbeat;
-pub use hold::SnapshotHold;
 pub use kept::{HOLD_TIME, HOLDS_MAX, Kept, KeptList, Schedule};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};

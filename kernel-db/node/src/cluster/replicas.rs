@@ -142,7 +142,7 @@ impl LocalReplicas {
     }
 
     /// What is overwritten in `group` here from now on is kept while any snapshot is open, and at
-    /// most until a statement that begins now must have ended.
+    /// most for the node's default timeout. A snapshot that lasts longer has a hold by then.
     pub(super) fn keep_for_reads(&self, group: u32) {
         if self.config.history_window_s == 0
             && let Some(group) = self.event_loop.group(group)

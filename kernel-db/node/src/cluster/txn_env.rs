@@ -103,7 +103,7 @@ impl Env for NodeEnv {
 
     fn open_snapshot(&self) -> OpenSnapshot {
         let open_snapshots = &self.cluster.event_loop.loops().node.open_snapshots;
-        (self.cluster.config.history_window_s == 0).then(|| open_snapshots.open())?
+        Some(open_snapshots.open(0))
     }
 
     fn assume_open_snapshot(&self) {

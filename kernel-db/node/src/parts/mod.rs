@@ -14,6 +14,7 @@ use std::sync::Arc;
 use crate::admin::Jobs;
 use crate::clients::{AuditLog, Listeners, Logins, TempSchemas, watch_storage};
 use crate::cluster::{Cluster, Schema, Snapshots};
+use crate::event_loop::loops::FIRST;
 use crate::gateway::{
     BranchGateways, Connections, Gateway, InternalSql, StatementCounter, SystemViews,
 };
@@ -44,6 +45,9 @@ impl Parts {
     /// Spawns the parts' background tasks on the current `LocalSet`.
     pub fn start(cluster: Rc<Cluster>, txns: &Rc<TxnManager>) -> Rc<Self> {
         let snapshots = Snapshots::new(&cluster, txns);
+        if cluster.event_loop.index() == FIRST {
+            spawn_local(Rc::clone(&snapshots).hold_open_ones());
+        }
         let schema = Schema::new(&cluster, txns, &snapshots);
         let counter = Rc::default();
         let connections = Connections::new(&cluster, &counter);

@@ -52,7 +52,7 @@ pub trait Body: Send + Sync + 'static {
 
     /// Called before each run on a snapshot. A body that streams cannot start over later, so it
     /// checks its tables against `busy` here.
-    fn enter_snapshot(&self, _ts: u64, _busy: &BusyTables) -> Result<()> {
+    fn enter_snapshot(&self, _busy: &BusyTables) -> Result<()> {
         Ok(())
     }
 
@@ -142,7 +142,7 @@ impl<B: Body> Job<B> {
         let mark = work.buffer.mark();
         work.known.begin_run();
         if let View::Snapshot(at) = &work.known.view {
-            self.body.enter_snapshot(at.ts, &at.busy)?;
+            self.body.enter_snapshot(&at.busy)?;
         }
         let mut owned;
         let mut rows: &mut dyn Rows = &mut work.known;

@@ -105,6 +105,10 @@ impl Explicit {
             self.relocks_left.set(0);
         }
         self.work.known.end_statement();
+        if let View::Snapshot(at) = &mut self.work.known.view {
+            // At READ COMMITTED the snapshot ends here. Otherwise `self.snapshot` keeps it open.
+            at.open = None;
+        }
         result
     }
 

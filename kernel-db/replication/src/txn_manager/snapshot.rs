@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -61,8 +62,8 @@ pub trait SnapshotScans: Pushdown + Send {
     fn finish(&mut self) -> Result<()>;
 }
 
-/// While it exists, a cluster without a history window retains old versions. Others need none.
-pub type OpenSnapshot = Option<Arc<()>>;
+/// A snapshot's timestamp. While it exists, the cluster retains the versions that the snapshot sees.
+pub type OpenSnapshot = Option<Arc<AtomicU64>>;
 
 /// A timestamp that includes everything acknowledged, and where each group is read at it.
 #[derive(Clone)]
@@ -111,6 +112,9 @@ impl TxnManager {
         Box::pin(async move {
             let open = self.env.open_snapshot();
             let (ts, mut busy) = self.latest(groups, large, deadline).await?;
+            if let Some(open) = &open {
+                open.store(ts, Ordering::Relaxed);
+            }
             let (sources, later) = self.promises(groups, ts, large, deadline).await?;
             busy.extend(later);
             if self.config.injected.is(InjectedBug::BusyTableRead) {

@@ -109,7 +109,7 @@ pub struct ClusterStore {
     accepts_heads: bool,
     /// See [`Self::briefly`].
     is_brief: bool,
-    open: OpenSnapshot,
+    pub open: OpenSnapshot,
 }
 
 impl ClusterStore {

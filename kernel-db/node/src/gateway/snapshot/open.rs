@@ -148,6 +148,8 @@ impl Gateway {
             Some(found) => found,
             None => snapshots.resolve(moment, env.wall_us, deadline).await?,
         };
+        let open_snapshots = &self.event_loop.loops().node.open_snapshots;
+        let open = kept.is_none().then(|| open_snapshots.open(ts));
         let then = match kept.filter(|kept| kept.is_whole) {
             Some(kept) => Some(snapshots.catalog_of(&kept, deadline).await?),
             None => None,
@@ -162,6 +164,7 @@ impl Gateway {
         let mut store = self
             .cluster
             .store_for_reads(ts, sources, Arc::clone(&read.cancel));
+        store.open = open;
         match fewer {
             Some(partitions) => {
                 store.route_among(partitions);

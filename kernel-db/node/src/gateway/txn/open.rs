@@ -18,7 +18,6 @@ use super::super::target::partition_in;
 use super::branch_ddl;
 use super::session_locks::SessionCalls;
 use super::statement::{Report, Statement};
-use crate::cluster::SnapshotHold;
 use crate::gateway::SystemView;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
@@ -58,8 +57,6 @@ pub(in crate::gateway) struct OpenTxn {
     lock_marks: LockMarks,
     /// The objects that the last dynamic statement looked up.
     pub looked_up: Vec<u32>,
-    /// Present from the first streamed statement on.
-    hold: Option<SnapshotHold>,
 }
 
 /// One statement to run.
@@ -122,7 +119,6 @@ impl OpenTxn {
             savepoints: Vec::new(),
             lock_marks: LockMarks::default(),
             looked_up: Vec::new(),
-            hold: None,
         }
     }
 
@@ -281,9 +277,6 @@ impl Gateway {
         Box::pin(async move {
             let savepoint = open.savepoint();
             let is_first = open.snapshot_version.is_none();
-            if open.hold.is_none() && request.stream.is_some() {
-                open.hold = Some(SnapshotHold::new(&self.snapshots));
-            }
             let result = loop {
                 match self.run_once(open, request).await {
                     Ok(Some(outcome)) => break Ok(outcome),
@@ -309,10 +302,6 @@ impl Gateway {
                 }
             };
             open.release(savepoint);
-            if let (Some(hold), None) = (&open.hold, open.snapshot_version) {
-                // The snapshot has ended with its statement.
-                hold.set(None);
-            }
             let unused = open.access.take_unused_ids();
             if !unused.is_empty() {
                 self.schema.return_ids(unused);
@@ -372,7 +361,6 @@ impl Gateway {
                 group: self.only_group(&plan, &scope),
                 stream: request.stream_of(&plan),
                 fetch: request.fetch.clone(),
-                hold: request.stream_of(&plan).and_then(|_| open.hold.clone()),
             },
         };
         let result = open.txn.run(job, isolation).await;

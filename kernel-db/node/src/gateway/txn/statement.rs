@@ -13,7 +13,6 @@ use prost::Message as _;
 
 use super::super::plans::CachedPlan;
 use super::super::{BranchGateways, Gateway};
-use crate::cluster::SnapshotHold;
 use crate::gateway::SystemView;
 use crate::protocol::{self as peer, decode_values, encode_values};
 use kernel_base::context::Context;
@@ -54,8 +53,6 @@ pub(super) struct Statement {
     pub group: Option<u32>,
     pub stream: Option<Arc<dyn RowStream>>,
     pub fetch: Option<Fetch>,
-    /// Present with `stream`.
-    pub hold: Option<SnapshotHold>,
 }
 
 impl Statement {
@@ -108,11 +105,10 @@ impl Body for Statement {
         self.stream.is_some()
     }
 
-    fn enter_snapshot(&self, ts: u64, busy: &BusyTables) -> Result<()> {
-        let Some(hold) = &self.hold else {
+    fn enter_snapshot(&self, busy: &BusyTables) -> Result<()> {
+        if self.stream.is_none() {
             return Ok(());
-        };
-        hold.set(Some(ts));
+        }
         let oids = self.plan.prepared.dependencies.keys().filter_map(Key::oid);
         let mut tables = oids.filter_map(|oid| self.plan.catalog.table_by_oid(oid));
         tables.try_for_each(|table| busy.check(&table.id.to_be_bytes()))
@@ -273,7 +269,6 @@ impl Gateway {
             group: None,
             stream: None,
             fetch: None,
-            hold: None,
         })
     }
 }
