@@ -15,8 +15,8 @@ use kernel_sql_syntax::session::Command;
 use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
 use kernel_sql_types::errors::invalid_setting;
 use kernel_sql_types::settings::{
-    AS_OF, Definition, SESSION_AUTHORIZATION, STATEMENT_TIMEOUT, as_of_stamp, check, definitions, is_identity, is_snapshot_name, shown,
-    unrecognized,
+    AS_OF, Definition, SESSION_AUTHORIZATION, STATEMENT_TIMEOUT, as_of_stamp, check, definitions,
+    is_identity, is_snapshot_name, shown, unrecognized,
 };
 use kernel_sql_types::time::style;
 use kernel_sql_types::{DataType, Value};

@@ -65,7 +65,8 @@ impl StatementTimeout {
             return None;
         }
         let message = format!("statement_timeout is limited to the role's quota of {ms} ms");
-        let hint = "an administrator changes it with `dbos quota set ROLE --statement-timeout LIMIT`";
+        let hint =
+            "an administrator changes it with `dbos quota set ROLE --statement-timeout LIMIT`";
         Some(Notice {
             hint: Some(hint.into()),
             ..Notice::warning(sqlstate::WARNING, message)

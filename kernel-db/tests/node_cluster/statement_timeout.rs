@@ -61,7 +61,11 @@ async fn a_quota_bounds_the_timeout_however_it_is_set() {
     for (set, warnings, shown) in [
         ("SET statement_timeout = '1h'", 1, "3s"),
         ("SET statement_timeout = 2500", 0, "2500ms"),
-        ("SELECT set_config('statement_timeout', '0', false)", 1, "3s"),
+        (
+            "SELECT set_config('statement_timeout', '0', false)",
+            1,
+            "3s",
+        ),
         ("RESET statement_timeout", 0, "2s"),
     ] {
         let kinds = raw::kinds(&raw.query(set).ask());

@@ -54,7 +54,6 @@ async fn fill_journal(cluster: &Cluster, scale: Scale) -> anyhow::Result<()> {
 async fn patient_client(cluster: &Cluster) -> anyhow::Result<Client> {
     let options = Options {
         deadline: EVENTS_TIMEOUT,
-        attempt_timeout: EVENTS_TIMEOUT,
         ..Options::default()
     };
     Ok(Client::connect_with(&cluster.urls().parse()?, options).await?)

@@ -64,7 +64,6 @@ async fn load(url: &str, topics: i32) -> anyhow::Result<bool> {
     let deadline = Duration::from_millis(LOAD_TIMEOUT_MS.into());
     let options = Options {
         deadline,
-        attempt_timeout: deadline,
         ..Options::default()
     };
     let client = Client::connect_with(&url.parse()?, options).await?;

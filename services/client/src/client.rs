@@ -29,6 +29,7 @@ use crate::connection::Params;
 use crate::error::{Class, Error, Result};
 use crate::key::{OwnedKey, PartitionKey};
 use crate::lane::{Lane, Shared};
+use crate::pings::Pings;
 use crate::recalls;
 use crate::retry::Repeatable;
 use crate::target::Target;
@@ -55,8 +56,8 @@ pub struct Options {
     pub in_flight: usize,
     /// From the first attempt of a call to its last.
     pub deadline: Duration,
-    /// One attempt on a cluster of several nodes, after which another node is tried.
-    pub attempt_timeout: Duration,
+    /// The client pings the node of a slow call, and tries another node after this long without a response.
+    pub ping_timeout: Duration,
     pub connect_timeout: Duration,
     /// Shown in dbos.sessions and pg_stat_activity.
     pub application_name: String,
@@ -73,7 +74,7 @@ impl Default for Options {
             connections: 1,
             in_flight: 1024,
             deadline: Duration::from_secs(10),
-            attempt_timeout: Duration::from_secs(3),
+            ping_timeout: Duration::from_secs(3),
             connect_timeout: Duration::from_secs(1),
             application_name: "dbos-client".to_owned(),
             cache_bytes: 0,
@@ -154,7 +155,7 @@ impl Client {
             cluster: Arc::new(cluster),
             job: None,
             deadline: options.deadline,
-            attempt_timeout: (nodes > 1).then_some(options.attempt_timeout),
+            pings: (nodes > 1).then(|| Arc::new(Pings::new(options.ping_timeout))),
             retries: AtomicU64::new(0),
             connects: AtomicU64::new(0),
         });
@@ -173,6 +174,7 @@ impl Client {
         let shared = Shared {
             cluster: own.cluster.clone(),
             job: Some(job),
+            pings: own.pings.clone(),
             retries: AtomicU64::new(0),
             connects: AtomicU64::new(0),
             ..*own

@@ -9,26 +9,30 @@
 //! A server forgets the sessions that are unused for longest. A call that is the first to find that out takes a new session;
 //! one that was sent before under the old session is of unknown outcome.
 
+mod attempt;
 mod held;
 mod pair;
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
+use self::attempt::Attempt;
 pub use self::held::Held;
 use crate::cluster::{Cluster, Place};
 use crate::connection::{Connection, Params, Prepared, SessionStart, lock};
 use crate::error::{Class, Error, Result};
 use crate::numbers::Numbers;
+use crate::pings::Pings;
 use crate::retry::{Attempts, Failure, Next, Repeatable, is_about_session};
 use crate::wire::{Library, Wire};
 
-/// What an attempt gets that starts right before the deadline: cut shorter, its outcome would be unknown for no reason.
-const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(500);
+/// After this time a schema change may have moved a call's statement, and the node may have
+/// forgotten that change. The node's own bound is twice as long.
+const LATE_RETRY: Duration = Duration::from_secs(30);
 
 /// What all lanes of a client share.
 pub struct Shared {
@@ -37,8 +41,8 @@ pub struct Shared {
     pub job: Option<crate::attribution::Job>,
     /// From the first attempt to the last.
     pub deadline: Duration,
-    /// One attempt on a cluster; a paused node is left after it.
-    pub attempt_timeout: Option<Duration>,
+    /// None if there is no other node to try.
+    pub pings: Option<Arc<Pings>>,
     pub retries: AtomicU64,
     pub connects: AtomicU64,
 }
@@ -160,11 +164,11 @@ impl<W: Wire> Lane<W> {
         started: Instant,
     ) -> Result<W::Rows> {
         loop {
-            let sent = AtomicBool::new(false);
+            let attempt = Attempt::new(started);
             let result = {
                 // It stays where it is: moving it copies more than a kilobyte.
-                let attempt = pin!(self.attempt_query(sql, params, &mut ticket, &sent));
-                self.in_time(started, wait, &sent, attempt).await
+                let query = pin!(self.attempt_query(sql, params, &mut ticket, &attempt));
+                self.in_time(&attempt, wait, query).await
             };
             match result {
                 Ok(rows) => return Ok(rows),
@@ -197,13 +201,14 @@ impl<W: Wire> Lane<W> {
         sql: &str,
         params: Params<'_>,
         ticket: &mut Option<Ticket>,
-        sent: &AtomicBool,
+        attempt: &Attempt<W>,
     ) -> Result<W::Rows, Failure> {
         let session = ticket
             .as_ref()
             .map(|ticket| ticket.session.clone())
             .or_else(|| self.current_session());
         let connection = self.connection(session.as_ref()).await?;
+        let connection = attempt.uses(connection);
         let prepared = connection.prepare(sql).await?;
         let result = match session {
             Some(session) if !prepared.is_uncounted() => {
@@ -212,7 +217,7 @@ impl<W: Wire> Lane<W> {
                 }
                 match ticket {
                     Some(ticket) => {
-                        self.call(ticket, &connection, &prepared, params, sent)
+                        self.call(ticket, connection, &prepared, params, attempt)
                             .await
                     }
                     None => {
@@ -220,9 +225,9 @@ impl<W: Wire> Lane<W> {
                     }
                 }
             }
-            _ => connection.query(&prepared, params, sent).await,
+            _ => connection.query(&prepared, params, &attempt.sent).await,
         };
-        result.inspect_err(|failure| forget_if_stale(&connection, sql, failure))
+        result.inspect_err(|failure| forget_if_stale(connection, sql, failure))
     }
 
     async fn call(
@@ -231,11 +236,21 @@ impl<W: Wire> Lane<W> {
         connection: &Connection<W>,
         prepared: &Prepared<W>,
         params: Params<'_>,
-        sent: &AtomicBool,
+        attempt: &Attempt<W>,
     ) -> Result<W::Rows, Failure> {
         let again = std::mem::replace(&mut ticket.used, true);
+        if again && attempt.started.elapsed() > LATE_RETRY {
+            // I11: the node must look for the response in all partitions.
+            Box::pin(connection.batch("SET dbos_client.late_retries TO on")).await?;
+        }
         let oldest = lock(&ticket.session.numbers).oldest();
-        let call = connection.call((ticket.number, again), oldest, prepared, params, sent);
+        let call = connection.call(
+            (ticket.number, again),
+            oldest,
+            prepared,
+            params,
+            &attempt.sent,
+        );
         call.await.map_err(|failure| match again {
             true => failure,
             false => self.first_failure(ticket, failure),
@@ -265,41 +280,6 @@ impl<W: Wire> Lane<W> {
                 *session = Session::new();
             }
         }
-    }
-
-    /// Bounds an attempt by the attempt timeout and by what is left until the deadline.
-    async fn in_time<T>(
-        &self,
-        started: Instant,
-        wait: Duration,
-        sent: &AtomicBool,
-        attempt: impl Future<Output = Result<T, Failure>>,
-    ) -> Result<T, Failure> {
-        let left = self
-            .shared
-            .deadline
-            .saturating_add(wait)
-            .saturating_sub(started.elapsed())
-            .max(ATTEMPT_TIME_MIN);
-        let timeout = self
-            .shared
-            .attempt_timeout
-            .map_or(left, |timeout| timeout.saturating_add(wait).min(left));
-        if let Ok(result) = tokio::time::timeout(timeout, attempt).await {
-            return result;
-        }
-        if let Some(connection) = lock(&self.connection).take() {
-            connection.retire();
-        }
-        let error = Error::new(
-            Class::Unknown,
-            format!("no answer in {} ms", started.elapsed().as_millis()),
-        );
-        Err(if sent.load(Ordering::Relaxed) {
-            Failure::Lost(error)
-        } else {
-            Failure::NotSent(error)
-        })
     }
 
     /// Pauses before the next attempt, or returns the error for the caller.

@@ -5,6 +5,7 @@
 //!   over all partitions, `install_schema`. All are `async`, take `&self`, and are pipelined when polled together.
 //!   On a cluster a call goes straight to the leader of its key's partition and follows it when it moves; calls are
 //!   numbered within a session, so that one whose outcome is unknown is retried and runs at most once (I11).
+//!   A slow call is not repeated while its node responds to pings.
 //! * [`Client::call_rows`]: as `call`, over a lean connection that costs the client less.
 //! * [`Client::stand`] and [`Client::watch`]: a [`StandingCall`] gets results as the leader commits them.
 //! * [`Options`]: connections, calls in flight, deadline. [`Stats`]: retries and reconnects so far, for benchmarks.
@@ -42,6 +43,7 @@ mod migrations;
 mod numbers;
 #[doc(hidden)]
 pub mod periods;
+mod pings;
 pub mod ports;
 mod recalls;
 mod retry;

@@ -29,8 +29,8 @@ pub use access::Actor;
 pub use args::FsCommand;
 pub use fstab::translate as translate_fstab;
 
-/// Longer than a node's default `statement_timeout`.
-const LONG_STATEMENT: Duration = Duration::from_secs(60);
+/// A large statement that makes progress outlasts the node's default `statement_timeout`.
+const LONG_STATEMENT: Duration = Duration::from_secs(600);
 
 pub fn fs(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Result<()> {
     block_on(run(command, target, user))
@@ -43,11 +43,15 @@ async fn run(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Res
         _ => {}
     }
     let mut options = service::options();
-    // These have a statement whose time grows with the tree. A write is resent with its request id.
-    if let FsCommand::Mv { .. } | FsCommand::Restore { .. } | FsCommand::Quota { .. } = command {
+    // These have a statement whose time grows with the tree.
+    if let FsCommand::Mv { .. }
+    | FsCommand::Restore { .. }
+    | FsCommand::Quota { .. }
+    | FsCommand::Check { .. }
+    | FsCommand::Du { .. }
+    | FsCommand::Df { .. } = command
+    {
         options.deadline = LONG_STATEMENT;
-    } else if let FsCommand::Check { .. } | FsCommand::Du { .. } | FsCommand::Df { .. } = command {
-        (options.deadline, options.attempt_timeout) = (LONG_STATEMENT, LONG_STATEMENT);
     }
     let client = client_with(target, options).await?;
     let actor = Actor::new(&client, user).await?;

@@ -82,7 +82,9 @@ fn size(text: &str) -> Result<Limit, String> {
 }
 
 fn milliseconds(text: &str) -> Result<Limit, String> {
-    let parsed = (text != "none").then(|| times::duration(text)).transpose()?;
+    let parsed = (text != "none")
+        .then(|| times::duration(text))
+        .transpose()?;
     Ok(Limit(parsed.map(|time| time.as_millis() as i64)))
 }
 

@@ -562,7 +562,7 @@ async fn register(
         connection.query_once(&watch, &prepared, &params).await?;
         Ok(Arc::clone(&prepared.statement.columns))
     };
-    let patience = shared.attempt_timeout.unwrap_or(shared.deadline);
+    let patience = shared.pings.as_ref().map_or(shared.deadline, |p| p.timeout);
     let types = timeout(patience, watching).await.unwrap_or_else(|_| {
         connection.retire();
         let message = format!("{} does not answer", connection.endpoint());

@@ -4,12 +4,12 @@
 //! future and no timer. If anything is unusual, the call goes on as any other of its lane.
 
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use super::{Lane, Ticket, forget_if_stale};
+use super::{Attempt, Lane, Ticket, forget_if_stale};
 use crate::answer::Rows;
 use crate::connection::{Connection, Params, Prepared, lock};
 use crate::error::Result;
@@ -92,11 +92,14 @@ impl Lane<Lean> {
         let Some(mut held) = held else {
             return (self.query_from(sql, params, wait, None, attempts, started)).await;
         };
+        let mut attempt = Attempt::new(started);
+        *attempt.sent.get_mut() = true;
+        attempt.uses(Arc::clone(&held.connection));
         let first = async {
             poll_fn(|cx| held.poll(cx)).await;
             held.result.take().transpose()
         };
-        let first = (self.in_time(started, wait, &AtomicBool::new(true), first)).await;
+        let first = self.in_time(&attempt, wait, pin!(first)).await;
         let ticket = match first {
             Ok(Some(rows)) => return Ok(rows),
             Ok(None) => Some(held.ticket),

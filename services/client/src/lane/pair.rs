@@ -3,13 +3,14 @@
 //! Both go out in one write, and the server holds the first result until it has the second. A
 //! connection responds in order, so the first call must never be sent behind the second.
 
-use std::sync::atomic::AtomicBool;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join;
 use tokio_postgres::Row;
 
-use super::{Lane, Ticket};
+use super::{Attempt, Lane, Ticket};
 use crate::connection::Params;
 use crate::error::Result;
 use crate::retry::{Attempts, Failure, Repeatable};
@@ -38,14 +39,15 @@ impl Lane {
             started,
             wait,
         });
+        let preparing = Attempt::new(started);
         let ready = async {
             let connection = self.connection(self.current_session().as_ref()).await?;
+            preparing.uses(Arc::clone(&connection));
             connection.flush_last().await;
             connection.prepare(first.sql).await?;
             Ok(connection)
         };
-        let unsent = AtomicBool::new(false);
-        let Ok(connection) = self.in_time(started, Duration::ZERO, &unsent, ready).await else {
+        let Ok(connection) = self.in_time(&preparing, Duration::ZERO, pin!(ready)).await else {
             // In a box: futures of calls stay small.
             return Box::pin(self.one_after_the_other(calls, wait)).await;
         };
@@ -76,10 +78,9 @@ impl Lane {
     }
 
     async fn attempt(&self, call: &mut Call<'_>) -> Result<Vec<Row>, Failure> {
-        let sent = AtomicBool::new(false);
-        let attempt = self.attempt_query(call.sql, call.params, &mut call.ticket, &sent);
-        let attempt = std::pin::pin!(attempt);
-        self.in_time(call.started, call.wait, &sent, attempt).await
+        let attempt = Attempt::new(call.started);
+        let query = pin!(self.attempt_query(call.sql, call.params, &mut call.ticket, &attempt));
+        self.in_time(&attempt, call.wait, query).await
     }
 
     async fn retry(&self, call: &mut Call<'_>, mut failure: Failure) -> Result<Vec<Row>> {

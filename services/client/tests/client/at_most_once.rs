@@ -206,13 +206,55 @@ async fn a_node_that_is_cut_off_is_not_the_only_one_asked() {
     assert_eq!(client.topology().leaders, [Some(1)]);
 }
 
+async fn after_pings(shared: &Shared, count: usize) {
+    while lock(shared).pings < count {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_slow_call_is_not_repeated_while_its_node_responds_and_new_calls_pass_it() {
+    let shared = start(vec![Fault::None, Fault::Slow]).await;
+    let client = client(&shared).await;
+    call(&client, CALL, 0).await.unwrap();
+    let pass = async {
+        // Three pings take the whole `ping_timeout`.
+        after_pings(&shared, 5).await;
+        assert_eq!(call(&client, CALL, 2).await.unwrap(), 2);
+        lock(&shared).is_released = true;
+    };
+    let (slow, ()) = tokio::join!(call(&client, CALL, 1), pass);
+    assert_eq!(slow.unwrap(), 1);
+    assert_eq!((lock(&shared).reached, client.stats().retries), (3, 0));
+}
+
+#[tokio::test]
+async fn a_slow_call_moves_on_when_its_node_is_paused_or_cut_off() {
+    let fail_over = async |is_paused: bool| {
+        let shared = start(vec![Fault::None, Fault::Slow]).await;
+        let client = client(&shared).await;
+        call(&client, CALL, 0).await.unwrap();
+        let fail = async {
+            after_pings(&shared, 1).await;
+            let mut state = lock(&shared);
+            state.paused = is_paused.then_some(0);
+            state.cut_off = (!is_paused).then_some(0);
+            state.leader = 1;
+        };
+        let (slow, ()) = tokio::join!(call(&client, CALL, 1), fail);
+        assert_eq!(slow.unwrap(), 1);
+        assert_eq!(lock(&shared).executed, [0, 1]);
+    };
+    tokio::join!(fail_over(true), fail_over(false));
+}
+
 #[tokio::test]
 async fn nodes_that_say_nothing_hold_nobody_beyond_the_deadline() {
     let shared = start(vec![]).await;
     let target = Target::parse(&url(&shared)).unwrap();
     let options = Options {
         deadline: Duration::from_secs(3),
-        attempt_timeout: Duration::from_millis(500),
+        ping_timeout: Duration::from_millis(500),
         ..Options::default()
     };
     let client = Client::connect_with(&target, options).await.unwrap();

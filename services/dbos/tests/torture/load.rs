@@ -64,7 +64,7 @@ pub async fn client(urls: &[String]) -> Client {
     let options = Options {
         deadline: Duration::from_secs(20),
         // Work goes on with the next leader while the last one is paused and may wake up any moment.
-        attempt_timeout: Duration::from_millis(700),
+        ping_timeout: Duration::from_millis(700),
         ..Options::default()
     };
     Client::connect_with(&urls.join(",").parse().unwrap(), options)

@@ -46,7 +46,9 @@ impl Quotas {
             "measured_storage" => &mut self.measured_storage,
             _ => {
                 let hint = "use connections, statement_memory, statement_timeout or storage";
-                return Err(Error::invalid_parameter(format!("unknown quota \"{name}\"")).hint(hint));
+                return Err(
+                    Error::invalid_parameter(format!("unknown quota \"{name}\"")).hint(hint),
+                );
             }
         })
     }

@@ -83,7 +83,6 @@ impl Asked {
     async fn new(target: &TargetArgs, question: &Question) -> Result<Self> {
         let options = Options {
             deadline: TIME_LIMIT,
-            attempt_timeout: TIME_LIMIT,
             ..service::options()
         };
         let client = service::client_for_names(target, options).await?;

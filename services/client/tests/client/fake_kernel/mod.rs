@@ -26,6 +26,8 @@ pub enum Fault {
     Move,
     /// The session is forgotten before it runs.
     Evict,
+    /// It runs, and its reply waits for `State::is_released`.
+    Slow,
 }
 
 #[derive(Default)]
@@ -36,6 +38,10 @@ pub struct State {
     pub cut_off: Option<usize>,
     /// Nodes accept connections and answer nothing, as if they were stopped.
     pub silent: bool,
+    /// The same for one node.
+    pub paused: Option<usize>,
+    pub is_released: bool,
+    pub pings: usize,
     /// (session, number) -> the value it was executed with.
     replies: HashMap<(String, u64), i64>,
     newest: HashMap<String, u64>,
@@ -46,7 +52,7 @@ pub struct State {
     pub executed: Vec<i64>,
     /// What is done to the n-th request that reaches the leader.
     pub faults: Vec<Fault>,
-    reached: usize,
+    pub reached: usize,
 }
 
 pub type Shared = Arc<Mutex<State>>;
@@ -104,6 +110,7 @@ struct Connection {
     statements: HashMap<String, String>,
     bound: (String, i64),
     out: Vec<u8>,
+    is_slow: bool,
 }
 
 /// The connection is to be cut.
@@ -122,6 +129,7 @@ impl Connection {
             statements,
             bound,
             out,
+            is_slow: false,
         }
     }
 
@@ -145,8 +153,12 @@ impl Connection {
         self.message(b'R', &[0, 0, 0, 0]);
         self.message(b'Z', b"I");
         loop {
-            if lock(&self.shared).silent {
+            let is_paused = lock(&self.shared).paused == Some(self.node);
+            if is_paused || lock(&self.shared).silent {
                 return std::future::pending().await;
+            }
+            while self.is_slow && !lock(&self.shared).is_released {
+                tokio::time::sleep(std::time::Duration::from_millis(10)).await;
             }
             self.stream.write_all(&self.out).await?;
             self.out.clear();
@@ -195,7 +207,7 @@ impl Connection {
 
     fn simple(&mut self, sql: &str) {
         let shared = self.shared.clone();
-        let state = lock(&shared);
+        let mut state = lock(&shared);
         let own = self.node;
         let cut_off = state.cut_off == Some(own);
         if let Some(number) = sql.strip_prefix("SET dbos.request TO ") {
@@ -203,8 +215,10 @@ impl Connection {
             self.given = self.next;
         } else if let Some(number) = sql.strip_prefix("SET dbos.new_request TO ") {
             self.next = number.parse().unwrap();
-        } else if sql.starts_with("SET dbos_client.window TO ") {
-            // The fake remembers every response, so any window suits it.
+        } else if sql.starts_with("SET dbos_client.") {
+            // The fake remembers every response in one place, so any of these settings suits it.
+        } else if sql == "SHOW server_version" {
+            state.pings += 1;
         } else if sql == "SHOW dbos.request" {
             self.text_rows(&[vec![Some(self.next.to_string())]]);
         } else if sql == "SELECT version()" {
@@ -216,7 +230,8 @@ impl Connection {
             self.text_rows(&[vec![topology, Some("0".to_owned())]]);
         } else if sql.ends_with("dbos.nodes") {
             let node = |(id, address): (usize, &String)| {
-                let alive = if cut_off && id != own { "f" } else { "t" };
+                let is_apart = id != own && (cut_off || state.cut_off == Some(id));
+                let alive = if is_apart { "f" } else { "t" };
                 vec![
                     Some(id.to_string()),
                     Some(address.clone()),
@@ -281,7 +296,8 @@ impl Connection {
                 state.leader = 1 - state.leader;
                 self.error("DB002", "not leader");
             }
-            Fault::None | Fault::CutAfter | Fault::Unknown | Fault::Evict => {
+            Fault::None | Fault::CutAfter | Fault::Unknown | Fault::Evict | Fault::Slow => {
+                self.is_slow |= fault == Fault::Slow;
                 if fault == Fault::Evict {
                     state.evicted.extend(self.session.clone());
                 }

@@ -17,10 +17,9 @@ const FILE_SYSTEM_USER: &str = "dbos";
 const PROVENANCE: [Service; 2] = [provenance::SERVICE, provenance::alerts::SERVICE];
 
 /// The options of an installer's client. Its queries read the whole catalogue, which can take an
-/// emulated or overloaded machine longer than a client's usual attempt.
+/// emulated or overloaded machine longer than a client's usual deadline.
 pub fn client_options() -> Options {
     Options {
-        attempt_timeout: Duration::from_secs(90),
         deadline: Duration::from_secs(300),
         ..service::options()
     }
