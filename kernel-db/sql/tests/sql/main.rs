@@ -13,6 +13,7 @@ mod inverted;
 mod limits;
 mod literals;
 mod lookups;
+mod merged_views;
 mod origins;
 mod plans;
 mod procedures;

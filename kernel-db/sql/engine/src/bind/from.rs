@@ -13,14 +13,11 @@ use crate::DataType;
 use crate::catalog::{
     BOOTSTRAP_ROLE, Flag, KERNEL_SCHEMA, PolicyCommand, Privileges, Relation, Table,
 };
-use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
+use crate::plan::{Access, Expr, JoinKind, Query, Source, Step, TABLES_MAX};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::utility::copy::TARGET_ALIAS;
 use kernel_sql_syntax::{ident, name_span, object_name};
 use kernel_sql_types::errors::no_relation;
-
-/// Tables of one FROM.
-pub const TABLES_MAX: usize = 64;
 
 /// What FROM gave: steps, and the conditions of inner joins.
 #[derive(Default)]

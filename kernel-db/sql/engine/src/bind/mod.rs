@@ -202,6 +202,8 @@ pub(super) struct Binder<'a> {
     in_view: bool,
     /// The SELECT being bound has a locking clause.
     locks_rows: bool,
+    /// That SELECT or a query around it has one.
+    is_under_locks: bool,
     authority: access::Authority,
     /// As `Prepared::hides_rows`.
     hides_rows: bool,
@@ -397,6 +399,7 @@ impl<'a> Binder<'a> {
             resolved: None,
             in_view: false,
             locks_rows: false,
+            is_under_locks: false,
             authority: access::Authority::default(),
             hides_rows: false,
             system_relations: Vec::new(),

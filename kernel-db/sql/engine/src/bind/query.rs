@@ -32,6 +32,14 @@ impl Binder<'_> {
     }
 
     pub(super) fn query_body(&mut self, query: &ast::Query) -> Result<Query> {
+        let outer = self.is_under_locks;
+        self.is_under_locks |= !query.locks.is_empty();
+        let bound = self.query_clauses(query);
+        self.is_under_locks = outer;
+        bound
+    }
+
+    fn query_clauses(&mut self, query: &ast::Query) -> Result<Query> {
         if query.fetch.as_ref().is_some_and(|fetch| fetch.percent) {
             return Err(Error::syntax("syntax error at or near \"PERCENT\""));
         }

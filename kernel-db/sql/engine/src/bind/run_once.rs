@@ -49,8 +49,11 @@ impl Binder<'_> {
     /// Shares a copy of the WITH query `cte`, or marks it for [`share_marked`].
     pub(super) fn run_once(&self, cte: &ast::Cte, usage: Usage, mut query: Query) -> Result<Query> {
         let is_materialized = cte.materialized == Some(ast::CteAsMaterialized::Materialized);
-        let has_effects = query.calls_volatile()
-            || (is_materialized || usage.is_named_twice) && self.calls_or_writes(&query);
+        let is_fenced = is_materialized || usage.is_named_twice;
+        if is_fenced {
+            query.unplanned = None;
+        }
+        let has_effects = query.calls_volatile() || is_fenced && self.calls_or_writes(&query);
         if !has_effects {
             return Ok(query);
         }

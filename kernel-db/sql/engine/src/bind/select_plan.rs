@@ -1,5 +1,7 @@
-//! From a bound SELECT to its plan: access paths, then grouping, windows and set-returning
-//! functions, each of which extends or replaces the row.
+//! From a bound SELECT to its plan. Grouping, windows and set-returning functions each extend or
+//! replace the row as it is written. Then FROM is rearranged, and gets its access paths.
+
+use std::sync::Arc;
 
 use super::aggregate::has_aggregate;
 use super::calls::separate_volatile;
@@ -9,10 +11,9 @@ use super::grouping_sets::{GROUPING_PLACES, GroupBy};
 use super::select::Selected;
 use super::set_call::{Places, SET_PLACES, SetCalls, misplaced};
 use super::{Aggregates, Binder};
-use crate::DataType;
-use crate::plan::choose::{self, Order, Planned};
+use crate::plan::choose::{self, Order};
 use crate::plan::{
-    Expr, Grouping, Matches, Query, QueryBody, SortKey, Step, Unplanned, WindowCall,
+    Expr, Grouping, Matches, Query, QueryBody, Select, SortKey, Step, Unplanned, WindowCall,
     common_conditions, join_order, min_max,
 };
 use kernel_base::error::{Error, Result};
@@ -37,38 +38,45 @@ impl Bound {
 }
 
 impl Binder<'_> {
-    pub(super) fn plan_select(&mut self, mut bound: Bound, limited: bool) -> Result<Query> {
+    pub(super) fn plan_select(&mut self, bound: Bound, limited: bool) -> Result<Query> {
+        let mut select = self.unplanned_select(bound)?;
+        if !self.is_under_locks {
+            select.merge_subqueries();
+        }
+        select.from.conditions = common_conditions(std::mem::take(&mut select.from.conditions));
+        join_order::reorder(&mut select);
+        let Select { from, mut query } = select;
+        if self.locks_rows {
+            query.as_written = Some(Arc::new(from.clone()));
+        }
+        if only_projects(&query) {
+            query.matches = Matches::of(&from.steps, &from.conditions, &from.types);
+            let is_inner = self.in_view || self.scopes.len() > 1;
+            if is_inner && query.sort.is_empty() {
+                query.unplanned = Some(Arc::new(from.clone()));
+            }
+        }
+        plan_from(&mut query, from, limited);
+        query.late = late_places(&query);
+        Ok(query)
+    }
+
+    /// Plans all that follows FROM and WHERE.
+    fn unplanned_select(&mut self, mut bound: Bound) -> Result<Select> {
         let level = self.aggregates.last_mut().map(std::mem::take);
         let mut level = level.ok_or_else(|| Error::internal("no query level"))?;
         separate_volatile(&mut level, bound.results());
-        let types = self.ordered_joins(&mut bound, &mut level)?;
+        let From { steps, conditions } = std::mem::take(&mut bound.from);
+        let types = self.row_types()?;
         let has_calls = !level.calls.is_empty() || !level.groupings.is_empty();
         let grouped = has_calls || !bound.group_by.is_empty() || bound.having.is_some();
-        let plain = !grouped && level.windows.is_empty();
         let expands_late = expands_late(&bound, &level.set_calls);
-        let From { steps, conditions } = &bound.from;
-        let matches = (plain && level.set_calls.is_empty())
-            .then(|| Matches::of(steps, conditions, &types))
-            .flatten();
-        let is_view = self.in_view && self.scopes.len() == 1;
-        let mergeable = is_view && plain && level.set_calls.is_empty() && bound.sort.is_empty();
-        let as_written = self.locks_rows.then(|| unplanned(&bound.from, &types));
-        let unplanned = mergeable.then(|| unplanned(&bound.from, &types));
-        let ends = (grouped && bound.group_by.is_empty())
-            .then(|| min_max::plan(steps, conditions, &level.calls, &types))
-            .flatten();
-        let first_rows = ends.is_some();
-        let (mut steps, planned) = match ends {
-            Some(ends) => ends,
-            None => plan_from(&mut bound, plain, limited, &types),
-        };
-        let all_early = plain && !expands_late;
+        let all_early = !grouped && level.windows.is_empty() && !expands_late;
         let early = early_sets(&mut bound, &mut level, all_early, grouped, types.len())?;
         let mut width = early.last().map_or(types.len(), |s| s.offset + s.width);
-        steps.extend(early);
         let mut grouping = None;
         if grouped {
-            let made = self.grouping(&steps, &mut bound, &mut level, first_rows)?;
+            let made = self.grouping(&steps, &mut bound, &mut level)?;
             width = made.keys.len() + made.calls.len() + level.groupings.len();
             grouping = Some(made);
         }
@@ -80,75 +88,28 @@ impl Binder<'_> {
         let remaining = level.set_calls.remaining();
         let (sets, places) = level.set_calls.take_steps(remaining, width)?;
         project.iter_mut().for_each(|expr| places.apply(expr));
-        let (sort, presorted) = match planned.sorted && plain {
-            true => (Vec::new(), bound.sort),
-            false => (bound.sort, Vec::new()),
-        };
-        let late_from = expands_late.then_some(width);
-        let (distinct, distinct_on) = (bound.distinct, bound.distinct_on);
-        let late = late_places(&project, &sort, distinct, &distinct_on, late_from);
         let body = QueryBody::Select {
-            steps,
-            filter: planned.filter,
+            steps: early,
+            filter: None,
             grouping,
             windows: level.windows,
             project,
-            known: planned.known,
+            known: Vec::new(),
         };
-        Ok(Query {
-            distinct,
-            distinct_on,
-            sort,
-            presorted,
-            late,
+        let query = Query {
+            distinct: bound.distinct,
+            distinct_on: bound.distinct_on,
+            sort: bound.sort,
             sets,
             expands_late,
-            matches,
-            unplanned,
-            as_written,
             ..Query::new(body, bound.selected.columns)
-        })
-    }
-
-    /// Chooses the order of the joins, and returns the types of the row of FROM in that order.
-    fn ordered_joins(
-        &mut self,
-        bound: &mut Bound,
-        level: &mut Aggregates,
-    ) -> Result<Vec<DataType>> {
-        let written = self.row_types()?;
-        let From { steps, conditions } = &mut bound.from;
-        *conditions = common_conditions(std::mem::take(conditions));
-        let Some(moves) = join_order::reorder(steps, conditions) else {
-            return Ok(written);
         };
-        let mut apply = |expr: &mut Expr| moves.apply(expr);
-        let keys = bound.group_by.keys.iter_mut().chain(&mut bound.having);
-        keys.chain(&mut bound.selected.project).for_each(&mut apply);
-        let arguments = level
-            .groupings
-            .iter_mut()
-            .flatten()
-            .chain(&mut level.defined);
-        arguments
-            .chain(level.set_calls.arguments())
-            .for_each(&mut apply);
-        level
-            .calls
-            .iter_mut()
-            .for_each(|call| call.expressions_mut(&mut apply));
-        level
-            .windows
-            .iter_mut()
-            .for_each(|call| call.expressions_mut(&mut apply));
-        for table in &mut self.scope()?.tables {
-            table.offset = moves.place(table.offset);
-        }
-        let mut types = written.clone();
-        for (place, data_type) in written.into_iter().enumerate() {
-            types[moves.place(place)] = data_type;
-        }
-        Ok(types)
+        let from = Unplanned {
+            steps,
+            conditions,
+            types,
+        };
+        Ok(Select { from, query })
     }
 
     /// Plans the grouping, and rewrites what stands above it to read the group's row.
@@ -157,7 +118,6 @@ impl Binder<'_> {
         steps: &[Step],
         bound: &mut Bound,
         level: &mut Aggregates,
-        first_rows: bool,
     ) -> Result<Grouping> {
         let mut group_by = std::mem::take(&mut bound.group_by);
         let dependent = self.dependent_columns(steps, &group_by.common_keys())?;
@@ -183,7 +143,7 @@ impl Binder<'_> {
             keys: group_by.keys,
             calls: std::mem::take(&mut level.calls),
             having,
-            first_rows,
+            first_rows: false,
         })
     }
 
@@ -198,22 +158,48 @@ impl Binder<'_> {
     }
 }
 
-/// Chooses access paths. ORDER BY and LIMIT count only in a `plain` query, which has neither
-/// grouping nor windows.
-fn plan_from(
-    bound: &mut Bound,
-    plain: bool,
-    limited: bool,
-    types: &[DataType],
-) -> (Vec<Step>, Planned) {
-    let From {
-        mut steps,
-        conditions,
-    } = std::mem::take(&mut bound.from);
-    let order = wanted_order(&bound.sort, &bound.selected.project).filter(|_| plain);
-    let limited = limited && plain;
-    let planned = choose::plan(&mut steps, conditions, order.as_ref(), limited, types);
-    (steps, planned)
+/// True if the query has no grouping, window or set-returning function. FROM is not a part of it yet.
+fn only_projects(query: &Query) -> bool {
+    query.sets.is_empty()
+        && matches!(&query.body, QueryBody::Select { steps, grouping: None, windows, .. }
+            if steps.is_empty() && windows.is_empty())
+}
+
+/// Chooses access paths, and puts the steps of `from` before those of the query. ORDER BY and LIMIT
+/// count only in a query that has neither grouping nor windows.
+fn plan_from(query: &mut Query, mut from: Unplanned, limited: bool) {
+    let QueryBody::Select {
+        steps,
+        filter,
+        grouping,
+        windows,
+        project,
+        known,
+    } = &mut query.body
+    else {
+        return;
+    };
+    let plain = grouping.is_none() && windows.is_empty();
+    let planned = if let Some(all) = grouping
+        && all.keys.is_empty()
+        && all.sets.len() == 1
+        && let Some((scans, planned)) =
+            min_max::plan(&from.steps, &from.conditions, &all.calls, &from.types)
+    {
+        all.first_rows = true;
+        from.steps = scans;
+        planned
+    } else {
+        let order = wanted_order(&query.sort, project).filter(|_| plain);
+        let limited = limited && plain;
+        choose::plan(&mut from.steps, from.conditions, order.as_ref(), limited, &from.types)
+    };
+    steps.splice(..0, from.steps);
+    *filter = planned.filter;
+    *known = planned.known;
+    if planned.sorted && plain {
+        query.presorted = std::mem::take(&mut query.sort);
+    }
 }
 
 /// Steps for the set-returning functions that run as a part of FROM: `all`, or those that keys of
@@ -281,22 +267,21 @@ fn window_places(expr: &mut Expr, width: usize) {
 }
 
 /// Columns that are computed after sorting: volatile ones that nothing is sorted by, and those
-/// that read a postponed set-returning function, whose places begin at `sets_from`.
-fn late_places(
-    project: &[Expr],
-    sort: &[SortKey],
-    distinct: bool,
-    distinct_on: &[usize],
-    sets_from: Option<usize>,
-) -> Vec<usize> {
-    if (sort.is_empty() || distinct) && sets_from.is_none() {
+/// that read a postponed set-returning function.
+fn late_places(query: &Query) -> Vec<usize> {
+    let QueryBody::Select { project, .. } = &query.body else {
+        return Vec::new();
+    };
+    let postponed = query.sets.first().filter(|_| query.expands_late);
+    let sets_from = postponed.map(|step| step.offset);
+    if (query.sort.is_empty() || query.distinct) && sets_from.is_none() {
         return Vec::new();
     }
     let is_late = |e: &Expr| e.is_volatile() || sets_from.is_some() && e.max_column() >= sets_from;
-    let sorted = |place: &usize| sort.iter().any(|key| key.column == *place);
+    let sorted = |place: &usize| query.sort.iter().any(|key| key.column == *place);
     let places = (0..project.len()).filter(|place| is_late(&project[*place]));
     places
-        .filter(|place| !sorted(place) && !distinct_on.contains(place))
+        .filter(|place| !sorted(place) && !query.distinct_on.contains(place))
         .collect()
 }
 
@@ -310,13 +295,4 @@ fn wanted_order(sort: &[SortKey], project: &[Expr]) -> Option<Order> {
         _ => None,
     };
     sort.iter().map(place).collect()
-}
-
-/// A view's FROM and WHERE before planning, which a query that uses the view can merge with its own.
-fn unplanned(from: &From, types: &[DataType]) -> std::sync::Arc<Unplanned> {
-    std::sync::Arc::new(Unplanned {
-        steps: from.steps.clone(),
-        conditions: from.conditions.clone(),
-        types: types.to_vec(),
-    })
 }

@@ -6,66 +6,35 @@
 use super::expansion;
 use super::expr::Expr;
 use super::join::{Reads, equality_sides};
-use super::{JoinKind, Source, Step};
+use super::{JoinKind, Select, Step, Unplanned};
 
-/// The new place of each place of the row.
-pub struct Moves(Vec<usize>);
-
-impl Moves {
-    pub fn place(&self, old: usize) -> usize {
-        self.0.get(old).copied().unwrap_or(old)
-    }
-
-    pub fn apply(&self, expr: &mut Expr) {
-        match expr {
-            Expr::Column(place) => *place = self.place(*place),
-            Expr::Subquery { query, .. } => {
-                query.matches = None;
-                query.map_outer(1, &mut |e| self.apply_outer(e));
-            }
-            _ => {}
-        }
-        expr.children_mut(&mut |e| self.apply(e));
-    }
-
-    fn apply_outer(&self, expr: &mut Expr) {
-        if let Expr::Outer { column, .. } = expr {
-            *column = self.place(*column);
-        }
-    }
-}
-
-/// Reorders the leading inner joins to avoid cross products. The caller must apply the moves to
-/// all other expressions over the row. `steps` are not planned yet.
-pub fn reorder(steps: &mut Vec<Step>, conditions: &mut [Expr]) -> Option<Moves> {
+/// Reorders the leading inner joins to avoid cross products.
+pub fn reorder(select: &mut Select) {
+    let Unplanned {
+        steps,
+        conditions,
+        types,
+    } = &mut select.from;
     let movable = |s: &&Step| s.kind == JoinKind::Inner && !Reads::of_source(s).prefix;
     if steps.len() < 2 || steps.iter().any(|step| step.kind.keeps_right()) {
-        return None;
+        return;
     }
     let count = steps.iter().take_while(movable).count();
     let order = connected_order(steps, count, conditions);
     if order.is_sorted() {
-        return None;
+        return;
     }
     let mut old: Vec<Option<Step>> = steps.drain(..count).map(Some).collect();
     steps.splice(..0, order.iter().filter_map(|index| old[*index].take()));
-    let mut moves = Moves(vec![0; steps.iter().map(|step| step.width).sum()]);
-    let mut offset = 0;
-    for step in steps.iter_mut() {
-        for own in 0..step.width {
-            moves.0[step.offset + own] = offset + own;
-        }
-        step.offset = offset;
-        offset += step.width;
+    let written = types.clone();
+    let mut moves = vec![0; written.len()];
+    let old_places = steps.iter().flat_map(|s| s.offset..s.offset + s.width);
+    for (new, old) in old_places.enumerate() {
+        moves[old] = new;
+        types[new] = written[old];
     }
-    for step in steps {
-        step.expressions_mut(&mut |e| moves.apply(e));
-        if let Source::Query(query) = &mut step.source {
-            query.map_outer(1, &mut |e| moves.apply_outer(e));
-        }
-    }
-    conditions.iter_mut().for_each(|e| moves.apply(e));
-    Some(moves)
+    select.replace_places(&|old| Expr::Column(moves.get(old).copied().unwrap_or(old)));
+    select.renumber_steps();
 }
 
 fn connected_order(steps: &[Step], count: usize, conditions: &[Expr]) -> Vec<usize> {

@@ -38,13 +38,6 @@ fn computed(type_modifier: i32, domain: Option<DataType>) -> Option<Origin> {
     })
 }
 
-fn place_of(expr: &Expr) -> Option<usize> {
-    match expr {
-        Expr::Column(place) => Some(*place),
-        _ => None,
-    }
-}
-
 /// The modifier and the domain on which all origins agree.
 fn common(origins: impl IntoIterator<Item = Option<Origin>>) -> Option<Origin> {
     let mut origins = origins
@@ -66,7 +59,9 @@ fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> 
             project,
             ..
         } => of_expr(project.get(index)?, data_type, &|place| match grouping {
-            Some(grouping) => of_steps(steps, place_of(grouping.keys.get(place)?)?, data_type),
+            Some(grouping) => of_expr(grouping.keys.get(place)?, data_type, &|place| {
+                of_steps(steps, place, data_type)
+            }),
             None => of_steps(steps, place, data_type),
         }),
         _ => None,

@@ -1,4 +1,5 @@
-//! Moves conditions on a view into the view's query, where they can select a key and a partition.
+//! Moves conditions on a view that is not merged (`merge.rs`) into the view's query, where they can
+//! select a key and a partition.
 //!
 //! The query is planned again with the added conditions. They also stay where they were, so the
 //! result does not depend on which of them are moved.
@@ -12,7 +13,7 @@ use super::join::Reads;
 use super::{Query, QueryBody, Source, Step};
 use crate::DataType;
 
-/// The FROM and WHERE of a SELECT before planning. It has no grouping, window or ORDER BY.
+/// The FROM and WHERE of a SELECT before planning.
 #[derive(Clone)]
 pub struct Unplanned {
     pub steps: Vec<Step>,
@@ -106,11 +107,19 @@ pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)], links: &
     (*steps, *filter, *inner_known) = (inner.steps, planned.filter, planned.known);
 }
 
-/// Some if a condition on the query's result may be applied to the rows of its FROM.
+/// Some if the query is a view that takes conditions.
 pub(super) fn unplanned_of(query: &Query) -> Option<Arc<Unplanned>> {
-    let is_whole = query.limit.is_none() && query.offset.is_none() && query.distinct_on.is_empty();
-    let is_plain = query.sort.is_empty() && query.locks.is_empty() && query.shared.is_none();
-    query.unplanned.clone().filter(|_| is_whole && is_plain)
+    let is_view = query.view.is_some() || query.table_key.is_some();
+    query.plain_from().filter(|_| is_view)
+}
+
+impl Query {
+    /// Some if a condition on the query's result may be applied to the rows of its FROM.
+    pub(super) fn plain_from(&self) -> Option<Arc<Unplanned>> {
+        let is_whole = self.limit.is_none() && self.offset.is_none() && self.distinct_on.is_empty();
+        let is_plain = self.sort.is_empty() && self.locks.is_empty() && self.shared.is_none();
+        self.unplanned.clone().filter(|_| is_whole && is_plain)
+    }
 }
 
 /// Rewrites an expression over the enclosing row into one over the row of the query's FROM.

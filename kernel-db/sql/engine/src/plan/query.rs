@@ -42,7 +42,8 @@ pub struct Query {
     /// Of a subquery, view or join in FROM: its name there, for FOR UPDATE OF. It is empty for a
     /// join whose tables keep their names. A WITH query has none, and is never locked from outside.
     pub locked_as: Option<String>,
-    /// Of a view, into which the outer query may move its conditions.
+    /// Of a view or a subquery without grouping, windows and ORDER BY, for its reader to plan again.
+    /// It is not kept up to date if the query reads an outer row.
     pub unplanned: Option<Arc<super::Unplanned>>,
     /// Of a query with a locking clause: the conditions that a row must still meet if it has
     /// changed before its lock.

@@ -15,7 +15,7 @@ use crate::prepare::Column;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Matches {
     /// The outer column's place.
-    place: usize,
+    pub(super) place: usize,
     values: Query,
 }
 

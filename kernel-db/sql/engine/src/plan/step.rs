@@ -9,6 +9,9 @@ use super::rows_call::RowsCall;
 use crate::DataType;
 use crate::catalog::{CaptureLevel, Table};
 
+/// Tables of one FROM.
+pub const TABLES_MAX: usize = 64;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinKind {
     Inner,

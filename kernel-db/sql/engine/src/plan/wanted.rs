@@ -36,6 +36,7 @@ impl Query {
             QueryBody::Values(_) | QueryBody::Select { .. } => {}
         }
         self.matches = None;
+        self.unplanned = None;
         self.expressions_mut(&mut |e| note_in(e));
         let read = self.places_read();
         let QueryBody::Select { steps, windows, .. } = &mut self.body else {
