@@ -75,6 +75,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("0004_ranges.sql"),
         sql_file!("0005_packed_batches.sql"),
         sql_file!("0006_held_messages.sql"),
+        sql_file!("0007_counts.sql"),
     ],
     procedures: &[
         dbos_client::WAIT_FOR_CHANGE,

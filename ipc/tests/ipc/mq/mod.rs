@@ -1,6 +1,7 @@
 //! Queues, topics and requests.
 
 mod access;
+mod counts;
 mod missed;
 mod model;
 mod queues;

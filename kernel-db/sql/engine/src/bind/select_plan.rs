@@ -192,7 +192,13 @@ fn plan_from(query: &mut Query, mut from: Unplanned, limited: bool) {
     } else {
         let order = wanted_order(&query.sort, project).filter(|_| plain);
         let limited = limited && plain;
-        choose::plan(&mut from.steps, from.conditions, order.as_ref(), limited, &from.types)
+        choose::plan(
+            &mut from.steps,
+            from.conditions,
+            order.as_ref(),
+            limited,
+            &from.types,
+        )
     };
     steps.splice(..0, from.steps);
     *filter = planned.filter;

@@ -179,8 +179,9 @@ fn fits(inner: &Unplanned, steps: &[Step], at: usize) -> bool {
     let Some((first, later)) = inner.steps.split_first() else {
         return false;
     };
-    let is_chained =
-        |step: &Step| !step.kind.keeps_right() && (steps.len() == 1 || !Reads::of_source(step).prefix);
+    let is_chained = |step: &Step| {
+        !step.kind.keeps_right() && (steps.len() == 1 || !Reads::of_source(step).prefix)
+    };
     matches!(first.source, Source::Table { .. })
         && (at == 0 || later.is_empty())
         && later.iter().all(is_chained)
