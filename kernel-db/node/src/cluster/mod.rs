@@ -17,6 +17,7 @@ mod overlays;
 pub mod reclaim;
 mod replicas;
 mod scans;
+mod changed_rows;
 mod schema;
 mod snapshots;
 mod store;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::FutureExt;
 
+use super::changed_rows::has_same_results;
 use super::{Cluster, Leader};
 use crate::protocol::{SnapshotScan, Transact, answer, call};
 use kernel_base::error::{Error, Result};
@@ -20,7 +21,7 @@ use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition;
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::in_place::LocalLeader;
-use kernel_replication::txn::messages::{Answer, OverlayRequest, OverlayResponse, Work};
+use kernel_replication::txn::messages::{Answer, ChangedRow, OverlayRequest, OverlayResponse, Span, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{
     Config, Env, Far, Fresh, Host, Limits, OpenSnapshot, Page, PageRequest, SnapshotScans, Source,
@@ -195,6 +196,11 @@ impl Env for NodeEnv {
         cancel: Arc<AtomicBool>,
     ) -> Option<Box<dyn SnapshotScans>> {
         self.cluster.snapshot_scans(snapshot, cancel)
+    }
+
+    fn has_same_results(&self, fragments: Vec<Bytes>, range: Span, changes: Vec<ChangedRow>) -> Task<bool> {
+        let compared = spawn_blocking(move || has_same_results(&fragments, &range, &changes));
+        async move { compared.await.unwrap_or(false) }.boxed_local()
     }
 
     fn now(&self) -> Instant {

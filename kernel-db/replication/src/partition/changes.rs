@@ -26,6 +26,20 @@ pub enum Changed {
     TooOld,
 }
 
+/// One recorded change.
+#[derive(Clone, Copy)]
+pub enum Change<'a> {
+    Key(&'a Bytes),
+    /// All rows of the range were deleted.
+    Range(&'a Span),
+    /// A sorted run has written some keys of the range.
+    Run(&'a Span),
+}
+
+/// Says whether a change matters to its caller.
+type Matters<'m> = dyn FnMut(Change<'_>) -> bool + 'm;
+
+#[derive(Default)]
 struct Group {
     /// Of the entry, and of these changes: a settled transaction's is lower.
     entry_ts: u64,
@@ -36,6 +50,7 @@ struct Group {
     /// The keys in order, from then on.
     keys: Vec<Bytes>,
     ranges: Vec<Span>,
+    run: Option<Span>,
     bytes: usize,
 }
 
@@ -94,11 +109,18 @@ impl Changes {
         }
     }
 
-    /// The batch that is about to be closed commits these runs. Each counts as its whole range.
+    /// The batch that is about to be closed commits these runs. Only their ranges are kept.
     pub fn runs(&mut self, entry_ts: u64, runs: &[Run]) {
         for run in runs {
-            let Span { from, to } = run.span.clone();
-            self.push(entry_ts, run.commit_ts, &[Op::DeleteRange { from, to }]);
+            let bytes = run.span.from.len() + run.span.to.len() + KEY_OVERHEAD;
+            self.bytes += bytes;
+            self.groups.push_back(Group {
+                entry_ts,
+                ts: run.commit_ts,
+                run: Some(run.span.clone()),
+                bytes,
+                ..Group::default()
+            });
         }
     }
 
@@ -145,9 +167,7 @@ impl Changes {
             ts,
             copies: Vec::with_capacity(ops.iter().map(length).sum()),
             ends: Vec::with_capacity(ops.len()),
-            keys: Vec::new(),
-            ranges: Vec::new(),
-            bytes: 0,
+            ..Group::default()
         };
         for op in ops {
             match op {
@@ -166,42 +186,52 @@ impl Changes {
         self.groups.push_back(group);
     }
 
-    /// True if anything in `span` changed after `since`, by what is proposed or by the open batch.
+    /// True if all changes after `since` are kept.
+    pub fn reaches(&self, since: u64) -> bool {
+        since >= self.floor
+    }
+
+    /// Whether anything in `span` may have changed after `since`. A run counts as its whole range.
     pub fn after(&mut self, span: &Span, since: u64, open: &Open<'_>) -> Changed {
-        if since < self.floor {
-            return Changed::TooOld;
+        if !self.reaches(since) {
+            Changed::TooOld
+        } else if self.any(span, since, open, &mut |_| true) {
+            Changed::Yes
+        } else {
+            Changed::No
         }
-        if self.in_open(span, since, open) {
-            return Changed::Yes;
+    }
+
+    /// Visits the kept changes of `span` after `since`, with those of the open batch, until one
+    /// matters.
+    pub fn any(&mut self, span: &Span, since: u64, open: &Open<'_>, matters: &mut Matters<'_>) -> bool {
+        if self.in_open(span, since, open, matters) {
+            return true;
         }
-        for group in self.groups.iter_mut().rev() {
-            if group.entry_ts <= since {
-                break;
-            }
-            if group.ts > since && group.touches(span) {
-                return Changed::Yes;
-            }
-        }
-        Changed::No
+        let newest = self.groups.iter_mut().rev();
+        let mut later = newest.take_while(|group| group.entry_ts > since);
+        later.any(|group| group.ts > since && group.any(span, matters))
     }
 
     /// False if no uncommitted entry decides what `span` holds. The writes of a resolved transaction
     /// do not count: its decision is committed elsewhere.
     pub fn is_uncommitted(&mut self, span: &Span, committed_ts: u64, open: &Open<'_>) -> bool {
-        if committed_ts < self.floor || self.in_open(span, u64::MAX, open) {
+        if committed_ts < self.floor || self.in_open(span, u64::MAX, open, &mut |_| true) {
             return true;
         }
         let newest = self.groups.iter_mut().rev();
         let mut in_flight = newest.take_while(|group| group.entry_ts > committed_ts);
-        in_flight.any(|group| group.ts == group.entry_ts && group.touches(span))
+        in_flight.any(|group| group.ts == group.entry_ts && group.any(span, &mut |_| true))
     }
 
-    fn in_open(&mut self, span: &Span, since: u64, open: &Open<'_>) -> bool {
+    fn in_open(&mut self, span: &Span, since: u64, open: &Open<'_>, matters: &mut Matters<'_>) -> bool {
         let new = open.records.get(self.seen..).unwrap_or(&[]);
         self.open
             .extend(new.iter().map(|record| (record.key.clone(), ())));
         self.seen = open.records.len();
-        let counts = |key: &Bytes| open.stamped.get(key).is_none_or(|ts| *ts > since);
+        let mut counts = |key: &Bytes| {
+ open.stamped.get(key).is_none_or(|ts| *ts > since) && matters(Change::Key(key))
+};
         let hit = if span.is_key() {
             self.open.contains_key(&span.from) && counts(&span.from)
         } else if span.from < span.to {
@@ -212,14 +242,16 @@ impl Changes {
         } else {
             false
         };
-        let dropped =
-            |(from, to): &(Bytes, Bytes)| Span::range(from.clone(), to.clone()).overlaps(span);
+        let dropped = |(from, to): &(Bytes, Bytes)| {
+            let range = Span::range(from.clone(), to.clone());
+            range.overlaps(span) && matters(Change::Range(&range))
+        };
         hit || open.ranges.iter().any(dropped)
     }
 }
 
 impl Group {
-    fn touches(&mut self, span: &Span) -> bool {
+    fn any(&mut self, span: &Span, matters: &mut Matters<'_>) -> bool {
         if !self.ends.is_empty() {
             let copies = Bytes::from(std::mem::take(&mut self.copies));
             let mut begin = 0;
@@ -230,8 +262,12 @@ impl Group {
             self.keys.sort_unstable();
         }
         let place = self.keys.partition_point(|key| key < &span.from);
-        let found = self.keys.get(place).is_some_and(|key| span.contains(key));
-        found || self.ranges.iter().any(|range| range.overlaps(span))
+        let mut keys = self.keys[place..].iter().take_while(|key| span.contains(key));
+        let mut ranges = self.ranges.iter().filter(|range| range.overlaps(span));
+        let run = self.run.as_ref().filter(|run| run.overlaps(span));
+        keys.any(|key| matters(Change::Key(key)))
+            || ranges.any(|range| matters(Change::Range(range)))
+            || run.is_some_and(|run| matters(Change::Run(run)))
     }
 }
 

@@ -22,6 +22,7 @@ mod session_locks;
 mod shipped;
 mod staged;
 mod standing;
+mod validation;
 mod work;
 
 use std::collections::VecDeque;

@@ -28,6 +28,7 @@
 //!   deadlock), 55P03 (NOWAIT), DB001 (a guard differs), DB002 (not leader), 53300 (queue full). All of class Retry. After one
 //!   of them the transaction is to be aborted everywhere: `Release`, or `Settle` where it is or may be prepared.
 
+mod changes;
 mod chunks;
 mod counters;
 mod export;
@@ -39,6 +40,7 @@ mod statement;
 use bytes::Bytes;
 use prost::Message as _;
 
+pub use changes::ChangedRow;
 pub use chunks::{Append, Chunk, ChunkWrite};
 pub use counters::{Counted, Counter, CounterOp, NextValues, ReturnValues};
 pub use export::{CopyCursor, Export, Exported};
@@ -116,6 +118,9 @@ pub struct Lock {
     pub kept: Option<Box<KeptLeases>>,
     #[prost(enumeration = "SessionLock", tag = "13")]
     pub session: i32,
+    /// With `changed_too`: fill `Locked::changes` for `ranges`. Older leaders ignore this.
+    #[prost(bool, tag = "20")]
+    pub lists_changes: bool,
 }
 
 /// Whether a request is for a session's advisory lock (`partition/executor/session_locks.rs`).
@@ -410,6 +415,9 @@ pub struct Locked {
     /// As asked for by `Lock::changed_too`.
     #[prost(bool, tag = "4")]
     pub changed: bool,
+    /// All changed rows in the order of their keys, or none if the leader cannot list them.
+    #[prost(message, repeated, tag = "20")]
+    pub changes: Vec<ChangedRow>,
     /// The partition's schema version when the rows were read.
     #[prost(uint64, tag = "5")]
     pub schema_version: u64,

@@ -40,7 +40,7 @@ pub trait Body: Send + Sync + 'static {
         false
     }
 
-    /// True if it writes none of the tables that it scans, so the partitions may run the scans.
+    /// True if the partitions may run its scans of the tables that it has not written yet.
     fn pushes_down(&self) -> bool {
         !self.writes()
     }
@@ -219,6 +219,7 @@ impl TxnManager {
         let cancel = Arc::clone(&job.bounds.cancel);
         work.known.begin(view, cancel, &job.body);
         holds.lock_timeout = None;
+        holds.is_stale = false;
         work.buffer.overtime = job.bounds.overtime.clone();
         let ran = self.drive_inline(holds, work, job).await;
         if ran.is_ok() && holds.failure.is_none() {
@@ -369,6 +370,9 @@ impl TxnManager {
             response.recv().unwrap_or_else(|_| Err(gone()))
         })));
         work.known.scans = self.snapshot_scans(&work.known.view, job);
+        if let Some(scans) = work.known.scans.as_mut().filter(|_| job.body.writes()) {
+            scans.quota().lift();
+        }
         let (job, partitions) = (Arc::clone(job), self.partitions());
         let budget = Budget::until(Arc::clone(&job.bounds.cancel));
         let budget = budget.with_results(self.config.limits.bytes);

@@ -12,7 +12,7 @@ use super::{Bounds, Far, Fresh, Page, PageRequest, SnapshotScans, Source, TxnMan
 use crate::partition::Now;
 use crate::txn::busy::{BusyTables, LargeCommits};
 use crate::txn::in_place::LocalLeader;
-use crate::txn::messages::{Answer, OverlayRequest, OverlayResponse, Work};
+use crate::txn::messages::{Answer, ChangedRow, OverlayRequest, OverlayResponse, Span, Work};
 use crate::txn::shipping::ShippedStatement;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{self, Scratch};
@@ -109,6 +109,10 @@ pub trait Env {
         _cancel: Arc<AtomicBool>,
     ) -> Option<Box<dyn SnapshotScans>> {
         None
+    }
+    /// True if each fragment has the same result over the old rows of `changes` as over the new ones.
+    fn has_same_results(&self, _fragments: Vec<Bytes>, _range: Span, _changes: Vec<ChangedRow>) -> Task<bool> {
+        Box::pin(async { false })
     }
 
     fn now(&self) -> Instant;

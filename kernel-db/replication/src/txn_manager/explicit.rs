@@ -356,15 +356,20 @@ impl Explicit {
     }
 
     /// Locks the keys that were written without a lock, such as index entries. A commit does not
-    /// wait for other transactions, so it would fail on the range lock of a concurrent scan.
+    /// wait for other transactions, so it would fail on the range lock of a concurrent scan. At
+    /// SERIALIZABLE it then validates the pushed scans.
     pub fn lock_writes<'a>(&'a mut self, bounds: &'a Bounds) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            loop {
-                let locked = self.try_lock_writes(bounds).await;
-                if locked.is_ok() || !self.holds.lost.get() || !self.relock(bounds).await {
-                    return locked;
+            while let Err(error) = self.try_lock_writes(bounds).await {
+                if !self.holds.lost.get() || !self.relock(bounds).await {
+                    return Err(error);
                 }
             }
+            if self.work.known.has_pushed_scans() {
+                // An outdated scan stays in the read set, so the commit fails.
+                self.manager.validate_scans(&mut self.holds, &mut self.work, bounds).await?;
+            }
+            Ok(())
         })
     }
 

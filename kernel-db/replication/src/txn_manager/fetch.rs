@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 
@@ -15,10 +16,10 @@ use super::known::{Got, How, Need, Range, View};
 use super::store::Row;
 use super::{Bounds, PageRequest, TxnManager, is_routing, lock_timeout, rest, unexpected};
 use crate::txn::messages::{
-    Answer, Lock, LockMode, LockedRow, Read, Requester, Rows, WaitPolicy, Withdraw, Work,
+    Answer, Lock, LockMode, Locked, LockedRow, Read, Requester, Rows, WaitPolicy, Withdraw, Work,
     user_table_of,
 };
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::RowLock;
 
@@ -30,7 +31,7 @@ const LOCK_KEYS_MAX: usize = 2048;
 pub(super) const WITHDRAW_WITHIN: Duration = Duration::from_secs(2);
 
 /// READ COMMITTED looks again, now that it has the lock.
-fn changed_since() -> Error {
+pub(super) fn changed_since() -> Error {
     Error::retry(
         sqlstate::SERIALIZATION_FAILURE,
         "a row changed after the statement's snapshot",
@@ -66,15 +67,19 @@ impl TxnManager {
     ) -> LocalBoxFuture<'a, Result<Vec<Got>>> {
         Box::pin(async move {
             // After a failure the statement is over. No exception handler catches this error.
-            if holds.failure.is_some() {
+            // But a search that has met a changed row locks its other rows too, so that they do not
+            // make the next run start over again.
+            let is_stale = holds.failure.is_some() && holds.is_stale;
+            if holds.failure.is_some() && !(is_stale && needs.iter().all(Need::serves_search)) {
                 return Err(Error::cancelled());
             }
             let fetched = self.fetch_all(holds, view, scope, needs, bounds);
             let result = self.within(bounds, pin!(fetched)).await;
             let changed = |got: &Got| matches!(got, Got::Locked(_, true));
+            holds.is_stale = result.as_ref().is_ok_and(|all| is_stale || all.iter().any(changed));
             holds.failure = match &result {
                 Err(error) => Some(error.clone()),
-                Ok(all) => all.iter().any(changed).then(changed_since),
+                Ok(_) => holds.is_stale.then(changed_since),
             };
             result
         })
@@ -161,6 +166,10 @@ impl TxnManager {
             ),
             Need::Table { table, mode } => {
                 (self.lock_whole_table(holds, (*table, *mode), view, bounds)).await?
+            }
+            Need::Snapshot if matches!(view, View::Newest { .. }) => {
+                let message = "the transaction scans too many rows to lock them";
+                return Err(Error::restart(Restart::TooLong, message));
             }
             Need::Snapshot => {
                 self.await_last_holders(holds).await?;
@@ -300,9 +309,21 @@ impl TxnManager {
         self: &'a Rc<Self>,
         holds: &'a Holds,
         group: u32,
+        request: Lock,
+        bounds: &'a Bounds,
+    ) -> impl Future<Output = Result<(Vec<LockedRow>, bool)>> + Unpin + 'a {
+        let locked = self.lock_at(holds, group, request, bounds);
+        locked.map_ok(|locked| (locked.rows, locked.changed))
+    }
+
+    /// As `lock`, with the whole response.
+    pub(super) fn lock_at<'a>(
+        self: &'a Rc<Self>,
+        holds: &'a Holds,
+        group: u32,
         mut request: Lock,
         bounds: &'a Bounds,
-    ) -> LocalBoxFuture<'a, Result<(Vec<LockedRow>, bool)>> {
+    ) -> LocalBoxFuture<'a, Result<Locked>> {
         Box::pin(async move {
             let requester = self.requester(holds);
             request.requester = requester;
@@ -319,7 +340,7 @@ impl TxnManager {
                 holds.given(group, (locked.term, locked.epoch))?;
             }
             holds.note(&tables, locked.schema_version);
-            Ok((locked.rows, locked.changed))
+            Ok(locked)
         })
     }
 

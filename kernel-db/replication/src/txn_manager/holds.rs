@@ -52,6 +52,8 @@ pub(super) struct Holds {
     pub lock_timeout: Option<LockTimeout>,
     /// The first error of a fetch: the statement has failed, whatever its body made of the error.
     pub failure: Option<Error>,
+    /// `failure` only says that a locked row is newer than the snapshot.
+    pub is_stale: bool,
     /// Some of its locks are gone, so it cannot commit.
     pub lost: Cell<bool>,
     /// A lock was granted whose last holder may still be committing.
@@ -105,6 +107,7 @@ impl Registry {
             kept_leases: None,
             lock_timeout: None,
             failure: None,
+            is_stale: false,
             lost: Cell::new(false),
             is_early: Cell::new(false),
             tables: RefCell::default(),

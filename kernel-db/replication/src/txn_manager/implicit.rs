@@ -1,11 +1,15 @@
-//! Implicit transactions that one partition cannot run alone. They are serializable, and are
-//! repeated until they commit or time out.
+//! Implicit transactions that one partition cannot run alone. They are repeated until they commit
+//! or time out.
 //!
 //! An attempt normally reads the newest rows under locks, which always makes progress. But a lock
 //! on what it merely reads would make it wait for open transactions that PostgreSQL does not wait
 //! for. So when it meets such a transaction it yields, and the next attempt reads a snapshot, locks
 //! only rows, and has its reads validated at commit. If validation keeps failing, it waits for its
 //! read locks after all, unless it uses SKIP LOCKED or NOWAIT.
+//!
+//! An attempt that scans many rows starts over on a snapshot too, so that it stops no writer of other
+//! rows, and the partitions filter for it. At READ COMMITTED such an attempt validates nothing. All
+//! others are serializable.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -17,6 +21,7 @@ use futures::future::{LocalBoxFuture, try_join_all};
 
 use super::commit::Recorded;
 use super::drive::{Failure, Work};
+use super::fetch::changed_since;
 use super::holds::Holds;
 use super::known::{Snapshot, View};
 use super::{Body, Job, TxnManager, may_pass};
@@ -29,6 +34,10 @@ use kernel_base::fingerprint::Fingerprint;
 
 /// Failed attempts on a snapshot after which the transaction waits for its read locks.
 const SNAPSHOT_FAILURES_MAX: u32 = 2;
+/// Rows that an attempt scans under locks before it starts over on a snapshot.
+const LOCKED_SCAN_ROWS_MAX: usize = 4096;
+/// Runs of a long attempt, after which the next attempt reads under locks.
+const LONG_RUNS_MAX: u32 = 4;
 /// Longest pause before another attempt, in microseconds.
 const PAUSE_US_MAX: u64 = 16_000;
 
@@ -41,6 +50,10 @@ pub trait Respond: Body {
     /// What is stored with that response.
     fn fingerprint(&self) -> Option<Fingerprint> {
         None
+    }
+    /// True if the rules of READ COMMITTED are enough for it, with one snapshot for the whole body.
+    fn is_read_committed(&self) -> bool {
+        false
     }
     /// Called before the commit, so that a lack of memory for the response changes nothing.
     fn admit(&self, output: Self::Output) -> Result<Self::Response>;
@@ -84,9 +97,11 @@ enum Failed {
 
 impl From<Error> for Failed {
     fn from(error: Error) -> Self {
-        match may_pass(&error) || error.is_restart(Restart::Yielded) {
-            true => Self::Conflict(error),
-            false => Self::Final(error),
+        let restart = error.restart_reason();
+        if may_pass(&error) || matches!(restart, Some(Restart::Yielded | Restart::TooLong)) {
+            Self::Conflict(error)
+        } else {
+            Self::Final(error)
         }
     }
 }
@@ -99,6 +114,8 @@ struct Strategy {
     lock_failures: u32,
     /// The body uses SKIP LOCKED or NOWAIT.
     avoids_waits: bool,
+    /// An attempt has scanned too many rows under locks.
+    is_long: bool,
 }
 
 impl Strategy {
@@ -113,11 +130,22 @@ impl Strategy {
         }
     }
 
+    fn locked_scan_rows_max(&self, body: &impl Body) -> Option<usize> {
+        (!self.is_long && body.pushes_down()).then_some(LOCKED_SCAN_ROWS_MAX)
+    }
+
     fn failed(&mut self, error: &Error) {
-        let yielded = error.is_restart(Restart::Yielded);
+        let is_long = error.is_restart(Restart::TooLong);
+        let yielded = is_long || error.is_restart(Restart::Yielded);
+        self.is_long |= is_long;
         self.snapshot_failures += u32::from(self.on_snapshot);
         self.lock_failures += u32::from(!self.on_snapshot && !yielded);
-        self.on_snapshot = yielded;
+        // Range locks would not have prevented a deadlock.
+        let stays = self.is_long
+            && self.on_snapshot
+            && self.snapshot_failures < SNAPSHOT_FAILURES_MAX
+            && error.sqlstate() == sqlstate::DEADLOCK_DETECTED;
+        self.on_snapshot = yielded || stays;
     }
 }
 
@@ -184,9 +212,11 @@ impl TxnManager {
         strategy: &Strategy,
     ) -> Result<Finished<B::Response>, Failed> {
         let (job, body) = (&txn.job, &txn.job.body);
-        let ran = match strategy.on_snapshot {
-            true => self.drive_on_snapshot(holds, work, job).await,
-            false => self.drive(holds, work, job, strategy.locking()).await,
+        let ran = if strategy.on_snapshot {
+            Box::pin(self.drive_on_snapshot(holds, work, job, strategy.is_long)).await
+        } else {
+            work.known.locked_scan_rows_max = strategy.locked_scan_rows_max(body);
+            self.drive(holds, work, job, strategy.locking()).await
         };
         // The body has met a row that its snapshot lacks.
         let is_stale =
@@ -245,19 +275,24 @@ impl TxnManager {
         })
     }
 
-    /// After waiting for a row that has changed, it keeps the lock and reads a new snapshot.
-    async fn drive_on_snapshot<B: Body>(
+    /// If a locked row or the result of a pushed scan has changed, it keeps its locks and runs again
+    /// on a new snapshot.
+    async fn drive_on_snapshot<B: Respond>(
         self: &Rc<Self>,
         holds: &mut Holds,
         work: &mut Work,
         job: &Arc<Job<B>>,
+        is_long: bool,
     ) -> Result<B::Output, Failure> {
         let groups: Vec<u32> = (1..=self.partitions()).collect();
         let mut large = LargeCommits::Pass;
-        loop {
+        let mut locked_ranges = Vec::new();
+        let mark = work.buffer.mark();
+        let runs_max = if is_long { LONG_RUNS_MAX } else { u32::MAX };
+        for _ in 0..runs_max {
             let fresh = self.within(&job.bounds, self.snapshot(&groups, large, job.bounds.end()));
             let snapshot = Snapshot {
-                validated: true,
+                validated: !(is_long && job.body.is_read_committed()),
                 ..fresh.await.map_err(Failure::Fetch)?
             };
             work.known.forget_reads();
@@ -269,9 +304,23 @@ impl TxnManager {
                 Err(Failure::Body(error)) if error.is_restart(Restart::TableBusy) => {
                     large = LargeCommits::Await
                 }
-                result => return result,
+                Err(failure) => return Err(failure),
+                Ok(output) => {
+                    // These locks are older than the snapshot.
+                    for (group, range) in &locked_ranges {
+                        work.known.forget_read(*group, range);
+                    }
+                    let scans = self.validate_scans(holds, work, &job.bounds).await;
+                    let scans = scans.map_err(Failure::Fetch)?;
+                    if !scans.is_outdated {
+                        return Ok(output);
+                    }
+                    locked_ranges.extend(scans.locked);
+                    work.buffer.rollback_to(mark);
+                }
             }
         }
+        Err(Failure::Fetch(changed_since()))
     }
 
     /// The response that any partition has stored for `request` (I11).

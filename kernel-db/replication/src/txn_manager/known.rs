@@ -183,6 +183,10 @@ pub(super) struct Known {
     pub scans: Option<Box<dyn SnapshotScans>>,
     /// What a SERIALIZABLE transaction has looked at, by group.
     spans: BTreeMap<u32, BTreeSet<Span>>,
+    pushed_scans: read_set::PushedScans,
+    /// Rows that a run may scan under range locks before it asks for a snapshot. None: any number.
+    pub locked_scan_rows_max: Option<usize>,
+    locked_scan_rows: usize,
     /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
     kept: usize,
     escalation: Escalation,
@@ -215,6 +219,9 @@ impl Known {
             ask: None,
             scans: None,
             spans: BTreeMap::new(),
+            pushed_scans: BTreeMap::new(),
+            locked_scan_rows_max: None,
+            locked_scan_rows: 0,
             kept: 0,
             escalation: Escalation::default(),
             grants: savepoints::Grants::default(),
@@ -261,6 +268,7 @@ impl Known {
         (self.calls, self.accepts_heads) = (0, false);
         self.quota.begin_run();
         self.bases.searches = 0;
+        self.locked_scan_rows = 0;
         self.drawn.values_mut().for_each(Drawn::begin_run);
         self.sequences.begin_run();
     }
@@ -272,6 +280,7 @@ impl Known {
     /// What was read at an earlier snapshot needs no validation.
     pub fn forget_reads(&mut self) {
         self.spans.clear();
+        self.pushed_scans.clear();
     }
 
     pub fn holds_exclusively(&self, group: u32, key: &Bytes) -> bool {

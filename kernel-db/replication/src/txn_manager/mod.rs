@@ -4,7 +4,8 @@
 //! A transaction runs a [`Body`] over a write buffer and a read cache (`store`, `known`). When the
 //! body needs a row that is not cached, `drive` fetches it and runs the body again.
 //!
-//! * An implicit transaction reads under locks, and is repeated after a conflict (`implicit`).
+//! * An implicit transaction reads under locks, or a snapshot if it scans many rows. It is repeated
+//!   after a conflict (`implicit`).
 //! * An [`Explicit`] transaction reads snapshots, and locks what it writes.
 //!   A statement of one partition runs at its leader (`shipping`).
 //! * A short read takes its rows from the leaders' overlays (`short_read`).
@@ -33,6 +34,7 @@ mod owned;
 mod recovery;
 mod rollback;
 mod runs;
+mod scan_validation;
 mod schema;
 mod shipping;
 mod short_read;

@@ -364,7 +364,13 @@ impl Store for TxnStore<'_> {
     }
 
     fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
-        (self.intent == Intent::Look && self.rows.scans().is_some()).then_some(self)
+        let is_search = match self.intent {
+            Intent::Look => true,
+            // SKIP LOCKED and NOWAIT lock each row when they come to it.
+            Intent::Lock(lock) => lock.wait == WaitPolicy::Wait,
+            Intent::Write | Intent::Reference => false,
+        };
+        (is_search && self.rows.scans().is_some()).then_some(self)
     }
 
     fn has(&self, property: Property<'_>) -> bool {

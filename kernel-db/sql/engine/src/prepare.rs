@@ -116,6 +116,8 @@ pub struct Prepared {
     pub(super) hides_rows: bool,
     /// It reads, and calls nothing that may wait, lease or write: any snapshot will do.
     pub is_plain_read: bool,
+    /// It changes rows itself, and calls no function or trigger that may use a table.
+    pub is_plain_write: bool,
     /// See [`Prepared::mark_large`].
     pub is_large: bool,
     pub cost: RunCost,

@@ -4,6 +4,7 @@ mod faults;
 mod results;
 mod snapshots;
 mod transactions;
+mod writes;
 
 use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::{Client, SimpleQueryMessage};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::gateway::SystemView;
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::fingerprint::Fingerprint;
 use kernel_base::transaction::{Lease, StoreMode, Transaction};
@@ -15,6 +16,11 @@ use kernel_sql::Value;
 use kernel_sql::exec::{self, StatementResult};
 use kernel_sql::run::Run;
 use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction};
+
+pub(super) fn defaults_to_read_committed(context: Option<&Context>) -> bool {
+    let default = context.and_then(|context| context.setting("default_transaction_isolation"));
+    default.is_some_and(|level| level.starts_with("read "))
+}
 
 /// What a transaction does.
 pub(super) enum Program {
@@ -41,6 +47,10 @@ impl Body for SqlBody {
             Program::Statements(work) => work.statements.iter().any(|(plan, _)| plan.writes()),
             Program::Backfill(_) => true,
         }
+    }
+
+    fn pushes_down(&self) -> bool {
+        matches!(self.program, Program::Statements(_))
     }
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<StatementResult>> {
@@ -116,6 +126,15 @@ impl Respond for SqlBody {
             Program::Statements(work) => work.fingerprint(),
             Program::Backfill(_) => None,
         }
+    }
+
+    /// In PostgreSQL, each further statement and each function would take a snapshot of its own.
+    fn is_read_committed(&self) -> bool {
+        let Program::Statements(work) = &self.program else {
+            return false;
+        };
+        matches!(&work.statements[..], [(plan, _)] if plan.is_plain_write)
+            && defaults_to_read_committed(self.env.context.as_deref())
     }
 
     fn admit(&self, outcomes: Vec<StatementResult>) -> Result<Self::Response> {

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::super::Gateway;
 use super::super::plans::CachedPlan;
 use super::super::submit::Txn;
+use super::body::defaults_to_read_committed;
 use super::open::{OpenTxn, Request};
 use super::session_locks::SessionCalls;
 use kernel_base::context::Context;
@@ -56,10 +57,8 @@ impl Dynamic {
 
     /// DDL reads under exclusive locks, and needs no more than READ COMMITTED.
     fn isolation(&self) -> Isolation {
-        let context = self.context.as_deref();
-        let default = context.and_then(|c| c.setting("default_transaction_isolation"));
         let is_ddl = self.statements.iter().all(|(plan, _)| plan.is_ddl());
-        match is_ddl || default.is_some_and(|level| level.starts_with("read ")) {
+        match is_ddl || defaults_to_read_committed(self.context.as_deref()) {
             true => Isolation::ReadCommitted,
             false => Isolation::Serializable,
         }

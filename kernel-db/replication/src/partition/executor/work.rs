@@ -310,15 +310,8 @@ impl<S: StateStore> Executor<S> {
         if !is_held && let Some(wait) = self.contend(&asker, &spans, mode, policy)? {
             return Ok(Step::Wait(wait));
         }
-        let mut changed = false;
-        if let Some(since) = lock.since {
-            for span in &spans {
-                match self.check_unchanged(span, since) {
-                    Err(_) if lock.changed_too => changed = true,
-                    checked => checked?,
-                }
-            }
-        }
+        let changed = self.check_since(lock, &spans)?;
+        let changes = (changed && lock.lists_changes).then(|| self.changed_rows(lock));
         let mut rows = Vec::with_capacity(lock.keys.len());
         let mut view = self.overlay.begin();
         view.set(StoreMode::AcceptHeads(lock.accepts_heads));
@@ -339,6 +332,7 @@ impl<S: StateStore> Executor<S> {
             rows,
             epoch: self.locks.epoch(txn),
             changed,
+            changes: changes.flatten().unwrap_or_default(),
             schema_version: self.schema_version()?,
         })))
     }
@@ -472,32 +466,6 @@ impl<S: StateStore> Executor<S> {
         let schema = Span::key(schema_version_key());
         let mut shown = spans.iter().chain([&schema]);
         shown.any(|span| self.changes.is_uncommitted(span, self.committed_ts, &open))
-    }
-
-    fn changed(&mut self, span: &Span, since: u64) -> Changed {
-        let open = Open {
-            records: &self.overlay.records,
-            ranges: &self.overlay.ranges,
-            stamped: &self.overlay.stamped,
-        };
-        self.changes.after(span, since, &open)
-    }
-
-    /// 40001 if `span` changed after `since`, by what is not committed yet too.
-    pub(super) fn check_unchanged(&mut self, span: &Span, since: u64) -> Result<()> {
-        match self.changed(span, since) {
-            Changed::No => Ok(()),
-            Changed::Yes => Err(Error::retry(
-                sqlstate::SERIALIZATION_FAILURE,
-                "could not serialize access due to concurrent update",
-            )
-            .hint("run the transaction again")),
-            Changed::TooOld => Err(Error::retry(
-                sqlstate::SERIALIZATION_FAILURE,
-                "could not serialize access: the transaction began too long ago, or under another leader",
-            )
-            .hint("run the transaction again; changes_bytes_max limits how long changes are retained")),
-        }
     }
 
     /// A prepared transaction has ended its work.

@@ -36,7 +36,7 @@ pub(in crate::txn_manager) enum Need {
         table: u32,
         mode: LockMode,
     },
-    /// A snapshot to replace `View::Latest`.
+    /// A snapshot to replace `View::Latest`. With `View::Newest` it ends the attempt.
     Snapshot,
     Counter(CounterRequest),
     /// Where the base of a branch is read, at least in `group`.
@@ -126,6 +126,16 @@ impl Need {
             Self::Lock { group, .. } => Some(*group),
             Self::Range { range, .. } => Some(range.group),
             _ => None,
+        }
+    }
+
+    /// True if a search of a snapshot needs it to find or to lock its rows.
+    pub fn serves_search(&self) -> bool {
+        match self.plain() {
+            Self::Lock { checked, .. } => *checked,
+            Self::Range { range, .. } => range.how == How::Snapshot,
+            Self::Counter(_) => false,
+            _ => true,
         }
     }
 

@@ -1,5 +1,7 @@
 //! The keys and ranges that a SERIALIZABLE transaction has read, for validation at commit.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use kernel_base::transaction::Scan;
 
@@ -7,8 +9,57 @@ use super::{KEPT_OVERHEAD, Known};
 use crate::txn::messages::Span;
 use crate::txn_manager::store::Row;
 
+/// Beyond these bounds, a pushed scan counts as a read of its whole range.
+const PUSHED_RANGES_MAX: usize = 1024;
+const FRAGMENTS_MAX: usize = 8;
+
+/// The ranges of the read set that only pushed scans have read, with their fragments.
+pub type PushedScans = BTreeMap<(u32, Span), Vec<Bytes>>;
+
 impl Known {
     pub(super) fn look_at(&mut self, group: u32, span: Span) {
+        if !self.pushed_scans.is_empty() {
+            self.pushed_scans.remove(&(group, span.clone()));
+        }
+        self.add_read(group, span);
+    }
+
+    /// As `look_at`, for a scan that has seen only what `fragment` makes of the range.
+    pub(super) fn look_through(&mut self, group: u32, range: Span, fragment: &Bytes) {
+        let place = (group, range.clone());
+        let is_new = !self.spans.get(&group).is_some_and(|spans| spans.contains(&range));
+        match self.pushed_scans.get_mut(&place) {
+            Some(fragments) if fragments.contains(fragment) => {}
+            Some(fragments) if fragments.len() < FRAGMENTS_MAX => fragments.push(fragment.clone()),
+            _ => {
+                if !is_new || self.pushed_scans.len() >= PUSHED_RANGES_MAX {
+                    return self.look_at(group, range);
+                }
+                self.pushed_scans.insert(place, vec![fragment.clone()]);
+                self.add_read(group, range);
+            }
+        }
+    }
+
+    pub fn has_pushed_scans(&self) -> bool {
+        !self.pushed_scans.is_empty()
+    }
+
+    /// Their ranges stay in the read set.
+    pub fn take_pushed_scans(&mut self) -> PushedScans {
+        std::mem::take(&mut self.pushed_scans)
+    }
+
+    /// Removes a span from the read set, because a lock keeps it as it was read.
+    pub fn forget_read(&mut self, group: u32, span: &Span) {
+        if self.spans.get_mut(&group).is_some_and(|spans| spans.remove(span)) {
+            self.pushed_scans.remove(&(group, span.clone()));
+            self.kept = self.kept.saturating_sub(KEPT_OVERHEAD + span.from.len() + span.to.len());
+            self.escalation.new_spans = self.escalation.new_spans.saturating_sub(1);
+        }
+    }
+
+    fn add_read(&mut self, group: u32, span: Span) {
         let bytes = KEPT_OVERHEAD + span.from.len() + span.to.len();
         if self.spans.entry(group).or_default().insert(span) {
             self.kept += bytes;
@@ -24,6 +75,7 @@ impl Known {
             return;
         }
         self.escalation.new_spans = 0;
+        self.pushed_scans.clear();
         let bytes = |span: &Span| KEPT_OVERHEAD + span.from.len() + span.to.len();
         for spans in self.spans.values_mut() {
             let mut merged: Vec<Span> = Vec::new();

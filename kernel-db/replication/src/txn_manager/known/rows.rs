@@ -21,6 +21,9 @@ use kernel_base::transaction::{RowLock, Scan};
 /// goes on to delete the row or change its key asks for more.
 pub(super) const WRITE: LockMode = LockMode::NoKeyUpdate;
 
+/// From so many keys on, a batch of locks belongs to a bulk change.
+const BULK_KEYS_MIN: usize = 1024;
+
 impl Known {
     fn yields(&self) -> bool {
         matches!(self.view, View::Newest { yields: true, .. })
@@ -145,7 +148,14 @@ impl Rows for Known {
             self.forget_outdated();
         }
         let asked = groups.iter().map(|g| range(*g, scan, how));
-        self.ranges(asked.collect(), scan.limit)
+        let parts = self.ranges(asked.collect(), scan.limit)?;
+        if matches!(intent, Intent::Look | Intent::Lock(_)) && !self.avoids_waits {
+            self.locked_scan_rows += parts.iter().map(Vec::len).sum::<usize>();
+            if self.locked_scan_rows_max.is_some_and(|max| self.locked_scan_rows > max) {
+                return self.start_over(Need::Snapshot);
+            }
+        }
+        Ok(parts)
     }
 
     fn prefetch(
@@ -260,7 +270,12 @@ impl Rows for Known {
         if matches!(&self.view, View::Snapshot(at) if at.validated) {
             // The partitions do not report how far they have read, so the whole range counts.
             for group in groups {
-                self.look_at(*group, read.clone());
+                // In a branch, `read` is the range of the delta, whose rows the fragment cannot read.
+                if read.from == request.from {
+                    self.look_through(*group, read.clone(), &request.fragment);
+                } else {
+                    self.look_at(*group, read.clone());
+                }
             }
         }
         let missing = || Error::internal("a scan was pushed down without a snapshot");
@@ -285,9 +300,16 @@ impl Rows for Known {
         };
         self.before_batch(keys, lock.mode)?;
         let checked = matches!(self.view, View::Snapshot(_));
-        let strict = self.are_of_one_moment();
+        let is_bulk = checked && keys.len() >= BULK_KEYS_MIN && lock.wait == WaitPolicy::Wait && lock.mode >= LockMode::Share;
+        let strict = is_bulk || self.are_of_one_moment();
         let enough = |held: &Held| held.mode >= lock.mode && (held.checked || !strict);
         self.lock_missing(keys, lock, checked, |held| !held.is_some_and(enough))?;
+        if is_bulk {
+            // Otherwise the read set would grow until it is replaced by a range over other rows.
+            for (group, key) in keys {
+                self.forget_read(*group, &Span::key(key.clone()));
+            }
+        }
         Ok(keys.iter().map(|key| !self.skips(key, lock)).collect())
     }
 

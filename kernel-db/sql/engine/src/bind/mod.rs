@@ -494,6 +494,7 @@ impl<'a> Binder<'a> {
         let mut found = sites::Found::new(self.catalog);
         found.plan(&plan);
         let calls = found.calls;
+        let is_plain_write = plan.changes_rows() && found.callees.is_empty();
         let snapshot = plan.plan_visibility(&found, self.catalog);
         let decisive = std::mem::take(&mut found.decisive);
         let text = self.text.filter(|_| self.growable);
@@ -530,6 +531,7 @@ impl<'a> Binder<'a> {
             output_positions: Vec::new(),
             hides_rows: self.hides_rows,
             is_plain_read: !writes && !calls,
+            is_plain_write,
             is_large: false,
             cost: Default::default(),
         }

@@ -6,7 +6,6 @@
 //! write. Without one, row after row. Under `RowRules::interleaves_search`, each row is written as
 //! soon as it is found, and the search reads the statement's snapshot.
 
-use std::collections::HashSet;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -22,6 +21,9 @@ use crate::plan::{Assignment, Delete, Expr, RowRules, Step, Update};
 use kernel_base::error::Result;
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::{Property, RowLock, Slot};
+
+/// A search that finds so many rows locks them while it goes on.
+const LOCK_BATCH_ROWS: usize = 8192;
 
 /// What DELETE takes.
 pub(super) const WRITE_LOCK: RowLock = RowLock {
@@ -91,6 +93,13 @@ struct Search<'p> {
     lock: RowLock,
 }
 
+/// The rows that a search has found.
+#[derive(Default)]
+struct Found {
+    rows: Spool,
+    are_locked: bool,
+}
+
 /// Receives a row to write, with the rows of FROM beside it.
 type Visitor<'v> = dyn FnMut(&mut ExecCtx<'_>, Vec<Value>) -> Result<()> + 'v;
 /// Writes a batch of such rows, which are locked.
@@ -112,7 +121,8 @@ impl Search<'_> {
             return run.map(drop);
         }
         let joined = self.steps.len() > 1;
-        let mut seen: HashSet<Vec<u8>> = HashSet::new();
+        // The table is the first step, so the matches of one row follow each other.
+        let mut last_key = Vec::new();
         // The tables of FROM are only read.
         let outer = ctx.store.will_lock((!joined).then_some(self.lock));
         let run = steps::run(self.steps, frame, ctx, &mut |ctx, row| {
@@ -123,7 +133,7 @@ impl Search<'_> {
             }
             if !joined {
                 visit(ctx, std::mem::take(row))?;
-            } else if seen.insert(key(row)) {
+            } else if std::mem::replace(&mut last_key, key(row)) != last_key {
                 visit(ctx, row.clone())?;
             }
             Ok(ControlFlow::Continue(()))
@@ -132,18 +142,34 @@ impl Search<'_> {
         run.map(drop)
     }
 
-    /// All rows, before the first is written.
-    fn collect(&self, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Spool> {
-        let mut found = Spool::default();
-        self.run(frame, ctx, &mut |ctx, row| found.push(row, ctx))?;
+    /// All rows, before the first is written. Many rows are also locked by then: if one has changed,
+    /// the statement starts over with all their locks, and so only once.
+    fn collect(&self, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Found> {
+        let table = &self.rules.table;
+        let takes_locks = ctx.store.kind().takes_locks() && !table.is_view;
+        let mut found = Found::default();
+        let mut locks = Vec::new();
+        self.run(frame, ctx, &mut |ctx, row| {
+            locks.extend(takes_locks.then(|| lock_of(table, &row)));
+            if locks.len() >= LOCK_BATCH_ROWS {
+                ctx.store.lock_rows(&locks, self.lock)?;
+                locks.clear();
+                found.are_locked = true;
+            }
+            found.rows.push(row, ctx)
+        })?;
+        if found.are_locked {
+            ctx.store.lock_rows(&locks, self.lock)?;
+        }
         Ok(found)
     }
 
     /// Locks and writes the collected rows, batch by batch.
-    fn write_all(&self, found: Spool, ctx: &mut ExecCtx<'_>, write: &mut Writer<'_>) -> Result<()> {
+    fn write_all(&self, found: Found, ctx: &mut ExecCtx<'_>, write: &mut Writer<'_>) -> Result<()> {
         triggers::begin_statement(self.rules, ctx)?;
-        for batch in found.batches() {
-            let rows = locked(self.rules, batch, self.lock, ctx)?;
+        let lock = (!found.are_locked).then_some(self.lock);
+        for batch in found.rows.batches() {
+            let rows = locked(self.rules, batch, lock, ctx)?;
             write(ctx, rows)?;
         }
         Ok(())
@@ -159,7 +185,7 @@ impl Search<'_> {
         triggers::begin_statement(self.rules, ctx)?;
         self.run(frame, ctx, &mut |ctx, row| {
             let intent = ctx.store.will_lock(None);
-            let rows = locked(self.rules, Ok(vec![row]), self.lock, ctx)?;
+            let rows = locked(self.rules, Ok(vec![row]), Some(self.lock), ctx)?;
             write(ctx, rows)?;
             ctx.store.will_lock(intent);
             Ok(())
@@ -167,14 +193,17 @@ impl Search<'_> {
     }
 }
 
-/// Locks the next batch of the rows that a search has found.
+/// The next batch of the rows that a search has found. `lock` is the one that they still lack.
 fn locked(
     rules: &RowRules,
     batch: Result<Vec<Vec<Value>>>,
-    lock: RowLock,
+    lock: Option<RowLock>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<Vec<Value>>> {
     let rows = batch?;
+    let Some(lock) = lock else {
+        return Ok(rows);
+    };
     let needs_locks = ctx.store.kind().takes_locks()
         || lock.mode == LockMode::Update && ctx.store.has(Property::MayBeLocked);
     if needs_locks && !rules.table.is_view {
@@ -205,18 +234,19 @@ fn new_row(
 /// Appends its new row to each row that a search has found.
 fn with_new_rows(
     update: &Update,
-    found: Spool,
+    found: Found,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-) -> Result<Spool> {
+) -> Result<Found> {
     let mut computed = Spool::default();
-    for batch in found.batches() {
-        for mut row in locked(&update.rules, batch, update_lock(&update.rules), ctx)? {
+    let lock = (!found.are_locked).then(|| update_lock(&update.rules));
+    for batch in found.rows.batches() {
+        for mut row in locked(&update.rules, batch, lock, ctx)? {
             row.extend(new_row(update, &row, frame, ctx)?);
             computed.push(row, ctx)?;
         }
     }
-    Ok(computed)
+    Ok(Found { rows: computed, ..found })
 }
 
 /// True if the new values of so many rows may be computed before the first of them is written.

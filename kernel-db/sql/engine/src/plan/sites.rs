@@ -35,7 +35,7 @@ pub struct Found<'a> {
     /// A function of the user's, or a volatile one, is called.
     pub calls: bool,
     /// The functions and triggers that may use tables.
-    pub(super) callees: Vec<Callee>,
+    pub(crate) callees: Vec<Callee>,
     /// Ids of the tables that the plan itself reads or writes.
     pub tables: Vec<u32>,
     /// Ids of the `Source::Working` rows that it reads.
