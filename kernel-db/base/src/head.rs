@@ -17,6 +17,15 @@ pub const LARGE_BYTES_MIN: usize = 1 << 10;
 
 const MAGIC: &[u8] = b"\xff\xfe\x9c\xa5head";
 
+/// Stands in a cache for a row that was locked and not fetched. The row may not even exist.
+pub const UNREAD: Bytes = Bytes::from_static(MAGIC);
+
+/// True if a read can use this cached row, head or [`UNREAD`].
+#[inline]
+pub fn serves(cached: &[u8], accepts_heads: bool) -> bool {
+    !is_head(cached) || accepts_heads && cached != MAGIC
+}
+
 /// The head of the row that has this checksum and begins with `first_bytes`.
 pub fn encode(checksum: u64, first_bytes: &[u8]) -> Bytes {
     [MAGIC, &checksum.to_be_bytes(), first_bytes]

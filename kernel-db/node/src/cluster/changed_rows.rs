@@ -31,7 +31,9 @@ struct Versions(Vec<(Bytes, Bytes)>);
 
 impl Versions {
     fn of(changes: &[ChangedRow], version: fn(&ChangedRow) -> Option<Bytes>) -> Self {
-        let rows = changes.iter().filter_map(|row| Some((row.key.clone(), version(row)?)));
+        let rows = changes
+            .iter()
+            .filter_map(|row| Some((row.key.clone(), version(row)?)));
         Self(rows.collect())
     }
 
@@ -51,8 +53,17 @@ impl Versions {
 }
 
 impl Replica for Versions {
-    fn read(&self, from: &[u8], to: &[u8], limit: usize, batch: &mut RowBatch) -> Result<Option<Vec<u8>>> {
-        let mut rows = self.starting_at(from).iter().take_while(|row| row.0[..] < *to);
+    fn read(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        let mut rows = self
+            .starting_at(from)
+            .iter()
+            .take_while(|row| row.0[..] < *to);
         batch.clear();
         for (key, value) in rows.by_ref().take(limit) {
             batch.push(key, value);

@@ -10,6 +10,7 @@
 //! * [`Schema`] is this loop's copy of the catalogue.
 
 mod branches;
+mod changed_rows;
 mod heartbeats;
 mod hold;
 mod kept;
@@ -17,7 +18,6 @@ mod overlays;
 pub mod reclaim;
 mod replicas;
 mod scans;
-mod changed_rows;
 mod schema;
 mod snapshots;
 mod store;

@@ -21,7 +21,9 @@ use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition;
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::in_place::LocalLeader;
-use kernel_replication::txn::messages::{Answer, ChangedRow, OverlayRequest, OverlayResponse, Span, Work};
+use kernel_replication::txn::messages::{
+    Answer, ChangedRow, OverlayRequest, OverlayResponse, Span, Work,
+};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{
     Config, Env, Far, Fresh, Host, Limits, OpenSnapshot, Page, PageRequest, SnapshotScans, Source,
@@ -198,7 +200,12 @@ impl Env for NodeEnv {
         self.cluster.snapshot_scans(snapshot, cancel)
     }
 
-    fn has_same_results(&self, fragments: Vec<Bytes>, range: Span, changes: Vec<ChangedRow>) -> Task<bool> {
+    fn has_same_results(
+        &self,
+        fragments: Vec<Bytes>,
+        range: Span,
+        changes: Vec<ChangedRow>,
+    ) -> Task<bool> {
         let compared = spawn_blocking(move || has_same_results(&fragments, &range, &changes));
         async move { compared.await.unwrap_or(false) }.boxed_local()
     }

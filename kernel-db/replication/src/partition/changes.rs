@@ -204,7 +204,13 @@ impl Changes {
 
     /// Visits the kept changes of `span` after `since`, with those of the open batch, until one
     /// matters.
-    pub fn any(&mut self, span: &Span, since: u64, open: &Open<'_>, matters: &mut Matters<'_>) -> bool {
+    pub fn any(
+        &mut self,
+        span: &Span,
+        since: u64,
+        open: &Open<'_>,
+        matters: &mut Matters<'_>,
+    ) -> bool {
         if self.in_open(span, since, open, matters) {
             return true;
         }
@@ -224,14 +230,20 @@ impl Changes {
         in_flight.any(|group| group.ts == group.entry_ts && group.any(span, &mut |_| true))
     }
 
-    fn in_open(&mut self, span: &Span, since: u64, open: &Open<'_>, matters: &mut Matters<'_>) -> bool {
+    fn in_open(
+        &mut self,
+        span: &Span,
+        since: u64,
+        open: &Open<'_>,
+        matters: &mut Matters<'_>,
+    ) -> bool {
         let new = open.records.get(self.seen..).unwrap_or(&[]);
         self.open
             .extend(new.iter().map(|record| (record.key.clone(), ())));
         self.seen = open.records.len();
         let mut counts = |key: &Bytes| {
- open.stamped.get(key).is_none_or(|ts| *ts > since) && matters(Change::Key(key))
-};
+            open.stamped.get(key).is_none_or(|ts| *ts > since) && matters(Change::Key(key))
+        };
         let hit = if span.is_key() {
             self.open.contains_key(&span.from) && counts(&span.from)
         } else if span.from < span.to {
@@ -262,7 +274,9 @@ impl Group {
             self.keys.sort_unstable();
         }
         let place = self.keys.partition_point(|key| key < &span.from);
-        let mut keys = self.keys[place..].iter().take_while(|key| span.contains(key));
+        let mut keys = self.keys[place..]
+            .iter()
+            .take_while(|key| span.contains(key));
         let mut ranges = self.ranges.iter().filter(|range| range.overlaps(span));
         let run = self.run.as_ref().filter(|run| run.overlaps(span));
         keys.any(|key| matters(Change::Key(key)))

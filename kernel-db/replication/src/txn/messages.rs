@@ -121,6 +121,10 @@ pub struct Lock {
     /// With `changed_too`: fill `Locked::changes` for `ranges`. Older leaders ignore this.
     #[prost(bool, tag = "20")]
     pub lists_changes: bool,
+    /// The response needs no values, because the gateway has read the rows at `since`. Older leaders
+    /// ignore this.
+    #[prost(bool, tag = "21")]
+    pub omits_rows: bool,
 }
 
 /// Whether a request is for a session's advisory lock (`partition/executor/session_locks.rs`).

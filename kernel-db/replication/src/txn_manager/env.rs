@@ -111,7 +111,12 @@ pub trait Env {
         None
     }
     /// True if each fragment has the same result over the old rows of `changes` as over the new ones.
-    fn has_same_results(&self, _fragments: Vec<Bytes>, _range: Span, _changes: Vec<ChangedRow>) -> Task<bool> {
+    fn has_same_results(
+        &self,
+        _fragments: Vec<Bytes>,
+        _range: Span,
+        _changes: Vec<ChangedRow>,
+    ) -> Task<bool> {
         Box::pin(async { false })
     }
 

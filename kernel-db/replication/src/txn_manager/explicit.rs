@@ -367,7 +367,9 @@ impl Explicit {
             }
             if self.work.known.has_pushed_scans() {
                 // An outdated scan stays in the read set, so the commit fails.
-                self.manager.validate_scans(&mut self.holds, &mut self.work, bounds).await?;
+                self.manager
+                    .validate_scans(&mut self.holds, &mut self.work, bounds)
+                    .await?;
             }
             Ok(())
         })

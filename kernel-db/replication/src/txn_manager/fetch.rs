@@ -20,12 +20,16 @@ use crate::txn::messages::{
     user_table_of,
 };
 use kernel_base::error::{Error, Restart, Result};
+use kernel_base::head;
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::RowLock;
 
 /// Keys of one lock request. The leader reads their rows on its event loop thread, so an unbounded
 /// request could delay heartbeats past the election timeout.
 const LOCK_KEYS_MAX: usize = 2048;
+
+/// From so many keys on, the rows that a search has found are locked without being fetched again.
+const UNREAD_KEYS_MIN: usize = 256;
 
 /// For a leader to confirm that a request has left its queue.
 pub(super) const WITHDRAW_WITHIN: Duration = Duration::from_secs(2);
@@ -76,7 +80,9 @@ impl TxnManager {
             let fetched = self.fetch_all(holds, view, scope, needs, bounds);
             let result = self.within(bounds, pin!(fetched)).await;
             let changed = |got: &Got| matches!(got, Got::Locked(_, true));
-            holds.is_stale = result.as_ref().is_ok_and(|all| is_stale || all.iter().any(changed));
+            holds.is_stale = result
+                .as_ref()
+                .is_ok_and(|all| is_stale || all.iter().any(changed));
             holds.failure = match &result {
                 Err(error) => Some(error.clone()),
                 Ok(_) => holds.is_stale.then(changed_since),
@@ -146,6 +152,7 @@ impl TxnManager {
                 let mut request = lock_request(holds, *lock);
                 if let (View::Snapshot(at), true) = (view, checked) {
                     (request.since, request.changed_too) = (Some(at.ts), !at.first_updater_wins);
+                    request.omits_rows = keys.len() >= UNREAD_KEYS_MIN;
                 }
                 request.overtakes = !holds.requester.implicit && !lock.mode.is_exclusive();
                 request.accepts_heads = accepts_heads;
@@ -291,13 +298,14 @@ impl TxnManager {
                 // A leader on this node answers at once, and sockets and ticks need their turn.
                 self.sleep(Duration::from_millis(1)).await;
             }
+            let absent = request.omits_rows.then_some(head::UNREAD);
             let request = Lock {
                 keys: page.to_vec(),
                 tables: holds.unlocked_tables(page.iter().filter_map(|key| user_table_of(key))),
                 ..request.clone()
             };
             let (locked, some_changed) = self.lock(holds, group, request, bounds).await?;
-            let one = |row: LockedRow| (!row.skipped).then_some(row.value);
+            let one = |row: LockedRow| (!row.skipped).then(|| row.value.or(absent.clone()));
             rows.extend(locked.into_iter().map(one));
             changed |= some_changed;
         }

@@ -130,6 +130,11 @@ impl Held {
         KEPT_OVERHEAD + key.len() + self.value.as_ref().map_or(0, Bytes::len)
     }
 
+    /// True if it has a lock of at least `mode`, and the row or its head.
+    fn is_fetched_under(&self, mode: LockMode) -> bool {
+        self.mode >= mode && self.value != Some(head::UNREAD)
+    }
+
     /// Shortens a large row that the lock keeps from changing. Returns the bytes that this frees.
     fn keep_only_head(&mut self) -> usize {
         let is_large = |row: &&mut Bytes| row.len() >= head::LARGE_BYTES_MIN;
@@ -475,8 +480,11 @@ impl Known {
         let mode = before.map_or(lock.mode, |held| held.mode.max(lock.mode));
         // A head does not replace its row.
         let is_head = value.as_ref().is_some_and(|row| head::is_head(row));
-        let same =
-            before.filter(|held| is_head && is_same_row(held.value.as_ref(), value.as_ref()));
+        let is_unread = value == Some(head::UNREAD);
+        let same = before.filter(|held| {
+            is_unread && held.mode >= LockMode::Share
+                || is_head && is_same_row(held.value.as_ref(), value.as_ref())
+        });
         let value = same.map_or(value, |held| held.value.clone());
         let held = Held {
             mode,

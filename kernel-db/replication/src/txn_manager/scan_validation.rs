@@ -65,10 +65,12 @@ impl TxnManager {
                 lock_wait: Some(LOCK_WITHIN),
                 ..bounds.clone()
             };
-            let verdicts = scans
-                .iter()
-                .map(|(place, fragments)| self.validate_scan(holds, place, fragments, since, &brief));
-            let verdicts = self.within(bounds, Box::pin(join_all(verdicts).map(Ok))).await;
+            let verdicts = scans.iter().map(|(place, fragments)| {
+                self.validate_scan(holds, place, fragments, since, &brief)
+            });
+            let verdicts = self
+                .within(bounds, Box::pin(join_all(verdicts).map(Ok)))
+                .await;
             holds.requester.restartable = was_restartable;
             for ((group, range), verdict) in scans.into_keys().zip(verdicts?) {
                 match verdict? {
@@ -108,7 +110,14 @@ impl TxnManager {
         };
         let is_same = !locked.changed
             || !locked.changes.is_empty()
-                && self.env.has_same_results(fragments.to_vec(), range.clone(), locked.changes).await;
-        Ok(if is_same { Verdict::Holds } else { Verdict::Outdated })
+                && self
+                    .env
+                    .has_same_results(fragments.to_vec(), range.clone(), locked.changes)
+                    .await;
+        Ok(if is_same {
+            Verdict::Holds
+        } else {
+            Verdict::Outdated
+        })
     }
 }

@@ -10,7 +10,11 @@ const UPDATE: &str = "UPDATE t SET v = v + 1 WHERE parent = 7";
 
 async fn reset(client: &Client) {
     query(client, "DROP TABLE IF EXISTS t").await;
-    query(client, "CREATE TABLE t (k int4 PRIMARY KEY, parent int4, v int4)").await;
+    query(
+        client,
+        "CREATE TABLE t (k int4 PRIMARY KEY, parent int4, v int4)",
+    )
+    .await;
     let parent = "CASE WHEN g > 16000 AND g % 2 = 0 THEN 7 ELSE 0 END";
     let fill = format!("INSERT INTO t SELECT g, {parent}, 0 FROM generate_series(1, 20000) g");
     query(client, &fill).await;
@@ -33,7 +37,9 @@ async fn interrupted(
         query(writer, beside).await;
         query(holder, end).await;
     };
-    tokio::join!(client.execute(statement, &[]), others).0.unwrap()
+    tokio::join!(client.execute(statement, &[]), others)
+        .0
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -44,9 +50,16 @@ async fn a_statement_that_scans_stops_no_writer_of_other_rows() {
     let others = "UPDATE t SET v = 5 WHERE k IN (1, 2, 3, 4, 19001)";
     let phantom = "INSERT INTO t VALUES (0, 7, 0)";
     for (level, with_phantom) in [("read committed", 2000), ("serializable", 2001)] {
-        query(&client, &format!("SET default_transaction_isolation = '{level}'")).await;
+        query(
+            &client,
+            &format!("SET default_transaction_isolation = '{level}'"),
+        )
+        .await;
         assert_eq!(interrupted(clients, UPDATE, others, "COMMIT").await, 2000);
-        assert_eq!(interrupted(clients, UPDATE, phantom, "COMMIT").await, with_phantom);
+        assert_eq!(
+            interrupted(clients, UPDATE, phantom, "COMMIT").await,
+            with_phantom
+        );
 
         let leaves = "UPDATE t SET parent = 8 WHERE k = 20000; COMMIT";
         assert_eq!(interrupted(clients, UPDATE, others, leaves).await, 1999);
@@ -81,8 +94,16 @@ async fn only_a_change_of_its_result_makes_a_serializable_scan_fail() {
         query(&client, "BEGIN ISOLATION LEVEL SERIALIZABLE").await;
         query(&client, statement).await;
         query(&writer, beside).await;
-        let expected = if commits { Ok(Vec::new()) } else { Err("40001".to_owned()) };
-        assert_eq!(rows(&client, "COMMIT").await, expected, "{statement} beside {beside}");
+        let expected = if commits {
+            Ok(Vec::new())
+        } else {
+            Err("40001".to_owned())
+        };
+        assert_eq!(
+            rows(&client, "COMMIT").await,
+            expected,
+            "{statement} beside {beside}"
+        );
     }
 }
 
@@ -93,7 +114,11 @@ async fn a_statement_outlasts_the_recent_changes_of_its_partitions() {
     let clients = [&client, &holder, &writer];
     let churn = "UPDATE t SET v = 5 WHERE k <= 1000";
     for level in ["read committed", "serializable"] {
-        query(&client, &format!("SET default_transaction_isolation = '{level}'")).await;
+        query(
+            &client,
+            &format!("SET default_transaction_isolation = '{level}'"),
+        )
+        .await;
         let changes = "UPDATE t SET v = 10 WHERE k = 20000; COMMIT";
         for (end, sum) in [("COMMIT", "2000"), (changes, "2010")] {
             assert_eq!(interrupted(clients, UPDATE, churn, end).await, 2000);
@@ -131,5 +156,8 @@ async fn a_row_with_several_matches_is_changed_once() {
     reset(&client).await;
     let update = "UPDATE t SET v = v + 1 FROM generate_series(0, 59999) g WHERE k = g % 20000";
     assert_eq!(client.execute(update, &[]).await.unwrap(), 19_999);
-    assert_eq!(query(&client, "SELECT sum(v), max(v) FROM t").await, "19999|1");
+    assert_eq!(
+        query(&client, "SELECT sum(v), max(v) FROM t").await,
+        "19999|1"
+    );
 }

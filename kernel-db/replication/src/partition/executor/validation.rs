@@ -84,7 +84,9 @@ impl<S: StateStore> Executor<S> {
         let hull = match sorted {
             [] => return Changed::No,
             [only] => only.clone(),
-            [first, .., last] => Span::range(first.from.clone(), [&last.from[..], &[0]].concat().into()),
+            [first, .., last] => {
+                Span::range(first.from.clone(), [&last.from[..], &[0]].concat().into())
+            }
         };
         let mut doubtful = BTreeSet::new();
         if !self.changes.reaches(since) {
@@ -102,14 +104,23 @@ impl<S: StateStore> Executor<S> {
                 false
             }
         });
-        if is_changed || !doubtful.iter().all(|span| self.is_stored_as_at(span, since)) {
+        if is_changed
+            || !doubtful
+                .iter()
+                .all(|span| self.is_stored_as_at(span, since))
+        {
             Changed::Yes
         } else {
             Changed::No
         }
     }
 
-    fn any_change(&mut self, span: &Span, since: u64, matters: &mut dyn FnMut(Change<'_>) -> bool) -> bool {
+    fn any_change(
+        &mut self,
+        span: &Span,
+        since: u64,
+        matters: &mut dyn FnMut(Change<'_>) -> bool,
+    ) -> bool {
         let open = Open {
             records: &self.overlay.records,
             ranges: &self.overlay.ranges,
@@ -156,12 +167,21 @@ impl<S: StateStore> Executor<S> {
             Change::Key(key) => keys.insert(key.clone()) && keys.len() > LISTED_ROWS_MAX,
             Change::Range(_) | Change::Run(_) => true,
         };
-        if lock.ranges.iter().any(|range| self.any_change(range, since, &mut gives_up)) {
+        if lock
+            .ranges
+            .iter()
+            .any(|range| self.any_change(range, since, &mut gives_up))
+        {
             return None;
         }
         let (mut rows, mut bytes) = (Vec::new(), 0);
         for key in keys {
-            let before = self.overlay.store.get_at(&key, since).ok()?.map(|row| row.value);
+            let before = self
+                .overlay
+                .store
+                .get_at(&key, since)
+                .ok()?
+                .map(|row| row.value);
             let after = self.overlay.begin().get(&key, None).ok()?;
             bytes += key.len() + before.iter().chain(&after).map(Bytes::len).sum::<usize>();
             if bytes > LISTED_BYTES_MAX {

@@ -316,7 +316,11 @@ impl<S: StateStore> Executor<S> {
         let mut view = self.overlay.begin();
         view.set(StoreMode::AcceptHeads(lock.accepts_heads));
         for (key, skipped) in lock.keys.iter().zip(skipped) {
-            let value = if skipped { None } else { view.get(key, None)? };
+            let value = if skipped || lock.omits_rows {
+                None
+            } else {
+                view.get(key, None)?
+            };
             rows.push(LockedRow { value, skipped });
         }
         drop(view);

@@ -25,7 +25,7 @@ use crate::txn_manager::buffer::Buffer;
 use crate::txn_manager::store::{Intent, Row, Rows};
 use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
-use kernel_base::head::is_head;
+use kernel_base::head;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::shared;
 use kernel_base::transaction::{RowLock, Scan};
@@ -146,7 +146,10 @@ impl Known {
             return None;
         }
         let held = self.held.get(&(group, kernel_base::shared::copy(key)))?;
-        let serves = accepts_heads || !held.value.as_deref().is_some_and(is_head);
+        let serves = held
+            .value
+            .as_deref()
+            .is_none_or(|row| head::serves(row, accepts_heads));
         (held.mode >= LockMode::Share && serves).then(|| held.value.clone())
     }
 
@@ -381,8 +384,9 @@ impl<'a> LeaderRows<'a> {
     /// Locks keys whose newest rows count, whatever the snapshot.
     fn lock_newest(&mut self, keys: &[(u32, Bytes)], mode: LockMode) -> Result<()> {
         let wait = WaitPolicy::Wait;
-        let wants_rows = !self.known.accepts_heads;
-        let is_short = |held: &HeldKey| wants_rows && held.value.as_deref().is_some_and(is_head);
+        let accepts_heads = self.known.accepts_heads;
+        let is_short = |row: &[u8]| !head::serves(row, accepts_heads);
+        let is_short = |held: &HeldKey| held.value.as_deref().is_some_and(is_short);
         let lacks = |held: Option<HeldKey>| held.is_none_or(|h| h.mode() < mode || is_short(&h));
         (self.lock_missing(keys, RowLock { mode, wait }, None, lacks)).map(drop)
     }

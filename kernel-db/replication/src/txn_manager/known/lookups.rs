@@ -30,7 +30,7 @@ pub(super) fn is_same_row(left: Option<&Bytes>, right: Option<&Bytes>) -> bool {
 impl Known {
     /// False for a head that the running read does not accept.
     pub(super) fn serves(&self, cached: Option<&Bytes>) -> bool {
-        self.accepts_heads || !cached.is_some_and(|row| head::is_head(row))
+        cached.is_none_or(|row| head::serves(row, self.accepts_heads))
     }
 
     fn point(&self, place: &(u32, Bytes)) -> Option<&Option<Bytes>> {

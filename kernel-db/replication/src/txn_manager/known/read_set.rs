@@ -27,7 +27,10 @@ impl Known {
     /// As `look_at`, for a scan that has seen only what `fragment` makes of the range.
     pub(super) fn look_through(&mut self, group: u32, range: Span, fragment: &Bytes) {
         let place = (group, range.clone());
-        let is_new = !self.spans.get(&group).is_some_and(|spans| spans.contains(&range));
+        let is_new = !self
+            .spans
+            .get(&group)
+            .is_some_and(|spans| spans.contains(&range));
         match self.pushed_scans.get_mut(&place) {
             Some(fragments) if fragments.contains(fragment) => {}
             Some(fragments) if fragments.len() < FRAGMENTS_MAX => fragments.push(fragment.clone()),
@@ -52,9 +55,15 @@ impl Known {
 
     /// Removes a span from the read set, because a lock keeps it as it was read.
     pub fn forget_read(&mut self, group: u32, span: &Span) {
-        if self.spans.get_mut(&group).is_some_and(|spans| spans.remove(span)) {
+        if self
+            .spans
+            .get_mut(&group)
+            .is_some_and(|spans| spans.remove(span))
+        {
             self.pushed_scans.remove(&(group, span.clone()));
-            self.kept = self.kept.saturating_sub(KEPT_OVERHEAD + span.from.len() + span.to.len());
+            self.kept = self
+                .kept
+                .saturating_sub(KEPT_OVERHEAD + span.from.len() + span.to.len());
             self.escalation.new_spans = self.escalation.new_spans.saturating_sub(1);
         }
     }

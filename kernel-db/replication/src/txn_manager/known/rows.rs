@@ -151,7 +151,10 @@ impl Rows for Known {
         let parts = self.ranges(asked.collect(), scan.limit)?;
         if matches!(intent, Intent::Look | Intent::Lock(_)) && !self.avoids_waits {
             self.locked_scan_rows += parts.iter().map(Vec::len).sum::<usize>();
-            if self.locked_scan_rows_max.is_some_and(|max| self.locked_scan_rows > max) {
+            if self
+                .locked_scan_rows_max
+                .is_some_and(|max| self.locked_scan_rows > max)
+            {
                 return self.start_over(Need::Snapshot);
             }
         }
@@ -194,7 +197,7 @@ impl Rows for Known {
         self.before_batch(keys, mode)?;
         let (lock, how) = (self.read_lock(mode), self.range_lock(mode));
         self.lock_missing(keys, lock, false, |held| {
-            held.is_none_or(|held| held.mode < lock.mode)
+            !held.is_some_and(|held| held.is_fetched_under(lock.mode))
         })?;
         let asked = ranges.iter().map(|(group, scan)| range(*group, *scan, how));
         self.ranges(asked.collect(), limit).map(drop)
@@ -203,7 +206,7 @@ impl Rows for Known {
     fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()> {
         self.check()?;
         self.before_batch(keys, WRITE)?;
-        let enough = |h: &&Held| h.mode >= WRITE;
+        let enough = |h: &&Held| h.is_fetched_under(WRITE);
         let mut missing: BTreeMap<u32, BTreeSet<Bytes>> = BTreeMap::new();
         for place in keys {
             if !self.is_above_owned(place.0, &place.1)?
@@ -300,7 +303,10 @@ impl Rows for Known {
         };
         self.before_batch(keys, lock.mode)?;
         let checked = matches!(self.view, View::Snapshot(_));
-        let is_bulk = checked && keys.len() >= BULK_KEYS_MIN && lock.wait == WaitPolicy::Wait && lock.mode >= LockMode::Share;
+        let is_bulk = keys.len() >= BULK_KEYS_MIN
+            && self.is_validated()
+            && lock.wait == WaitPolicy::Wait
+            && lock.mode >= LockMode::Share;
         let strict = is_bulk || self.are_of_one_moment();
         let enough = |held: &Held| held.mode >= lock.mode && (held.checked || !strict);
         self.lock_missing(keys, lock, checked, |held| !held.is_some_and(enough))?;

@@ -246,7 +246,10 @@ fn with_new_rows(
             computed.push(row, ctx)?;
         }
     }
-    Ok(Found { rows: computed, ..found })
+    Ok(Found {
+        rows: computed,
+        ..found
+    })
 }
 
 /// True if the new values of so many rows may be computed before the first of them is written.
