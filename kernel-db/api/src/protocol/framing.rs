@@ -13,6 +13,10 @@ pub const FRAME_BYTES_MAX: usize = 256 << 20;
 /// Room made for every read.
 const READ_BYTES: usize = 64 << 10;
 
+/// The payloads of a smaller frame are copied. A slice would keep the whole read buffer in memory
+/// for as long as a transaction or a cache keeps one row.
+const SHARED_BYTES_MIN: usize = READ_BYTES / 2;
+
 /// Frames smaller than this are copied together, so that one write(2) takes many.
 const COPY_BELOW: usize = 16 << 10;
 
@@ -69,7 +73,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.buffer
     }
 
-    /// The next frame; `None` when the other side closed. Payloads share the read buffer, without a copy.
+    /// The next frame; `None` when the other side closed. The payloads of a large frame share the
+    /// read buffer.
     pub async fn next(&mut self) -> Result<Option<frame::Body>> {
         loop {
             if let Some(body) = self.take()? {
@@ -101,10 +106,16 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             return Ok(None);
         }
         self.buffer.advance(4);
-        let bytes = self.buffer.split_to(length).freeze();
-        let frame = Frame::decode(bytes).map_err(broken)?;
+        let frame = if length < SHARED_BYTES_MIN {
+            let frame = Frame::decode(&self.buffer[..length]);
+            self.buffer.advance(length);
+            frame
+        } else {
+            Frame::decode(self.buffer.split_to(length).freeze())
+        };
         // A kind of frame that this version does not know decodes to none: the peer is newer than the protocol it named.
         frame
+            .map_err(broken)?
             .body
             .map(Some)
             .ok_or_else(|| broken("the peer sent a frame of an unknown type"))
@@ -195,6 +206,23 @@ mod tests {
         reader.buffer.extend_from_slice(&bytes[..100]);
         assert!(reader.take().unwrap().is_none());
         assert!(reader.buffer.capacity() >= bytes.len() + READ_BYTES);
+    }
+
+    #[test]
+    fn only_a_large_frame_shares_the_read_buffer() {
+        for (length, is_shared) in [(100, false), (SHARED_BYTES_MIN, true)] {
+            let message = Bytes::from(vec![7; length]);
+            let messages = vec![GroupMessage { group: 1, message }];
+            let mut reader = FrameReader::new(&b""[..]);
+            let bytes = encode_frame(frame::Body::Raft(RaftBatch { messages }));
+            reader.buffer.extend_from_slice(&bytes);
+            let buffer = reader.buffer.as_ptr_range();
+            let Some(frame::Body::Raft(batch)) = reader.take().unwrap() else {
+                panic!("not the frame that was sent");
+            };
+            let payload = batch.messages[0].message.as_ptr();
+            assert_eq!(buffer.contains(&payload), is_shared);
+        }
     }
 
     #[test]
