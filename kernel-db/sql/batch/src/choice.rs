@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use kernel_base::error::{Class, Result};
+use kernel_base::error::{Class, Error, Result};
 use kernel_base::pushdown::Replica;
 use kernel_base::transaction::Property;
 use kernel_sql_engine::catalog::Table;
@@ -268,6 +268,9 @@ fn trial(
         let (mut rows, mut kept) = (Vec::new(), Kept::new("a trial"));
         ctx.begin_trial(steps, u32::from(knows_sizes) * REMOTE_LOOKUP_STEPS);
         let ran = query::input_by_rows(query, frame, ctx, &mut |ctx, row| {
+            if !kept.fits(ctx, row) {
+                return Err(Error::limit_exceeded("the rows of a trial do not fit into memory"));
+            }
             kept.add(ctx, row)?;
             rows.push(row.clone());
             Ok(ControlFlow::Continue(()))

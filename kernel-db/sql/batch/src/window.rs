@@ -200,7 +200,7 @@ fn results(
         peers.find(end - start, |row| sorted.starts_peers[start + row]);
         let rows = Rows(&arguments, start);
         let partition = Partition::new(call.written, &rows, &peers);
-        partition.values(&bounds, bytes_left, executor.ctx, &mut |value| {
+        partition.values(&bounds, bytes_left, executor.ctx, &mut |_, value| {
             results.push(value);
             memory.check(results.bytes())
         })?;

@@ -2,121 +2,44 @@
 //!
 //! When memory is full, the rows of further groups are sorted by their keys and aggregated last.
 
-use std::cmp::Ordering;
+mod aggregates;
+
 use std::ops::ControlFlow;
 
-use foldhash::{HashMap, HashSet};
+use foldhash::HashMap;
 
-use super::eval::{eval, eval_all};
-use super::kept::Kept;
-use super::query::{Sink, compare_key};
-use super::spill::RowSorter;
+use super::eval::eval;
+use super::query::Sink;
+use super::spill::{Overflow, SortedRows};
 use super::truth::truth;
-use super::{ExecCtx, Frame, cost, steps};
+use super::{ExecCtx, Frame, row_bytes, steps};
 use crate::Value;
-use crate::aggregate::{AggregateKind, State};
 use crate::compare::GroupKey;
 use crate::explain::Operator;
 use crate::extensions::batches;
 use crate::plan::{AggregateCall, Grouping, GroupingSet, Step};
+use aggregates::{Group, Inputs};
 use kernel_base::error::Result;
-
-const GROUPS: &str = "GROUP BY";
-const ARGUMENTS: &str = "an aggregate";
-
-/// One group: its keys, and a state and the seen arguments (DISTINCT) or kept arguments (ORDER BY) per call.
-struct Group {
-    keys: Vec<Value>,
-    states: Vec<State>,
-    seen: Vec<HashSet<GroupKey>>,
-    kept: Vec<Vec<(Vec<Value>, Vec<Value>)>>,
-}
-
-impl Group {
-    fn new(keys: Vec<Value>, calls: &[AggregateCall]) -> Self {
-        Self {
-            keys,
-            states: calls.iter().map(|c| c.aggregate.start()).collect(),
-            seen: vec![HashSet::default(); calls.len()],
-            kept: vec![Vec::new(); calls.len()],
-        }
-    }
-
-    fn update(
-        &mut self,
-        calls: &[AggregateCall],
-        kept: &mut Kept,
-        frame: &Frame<'_>,
-        ctx: &mut ExecCtx<'_>,
-    ) -> Result<()> {
-        for (i, call) in calls.iter().enumerate() {
-            if let Some(filter) = &call.filter
-                && truth(filter, frame, ctx)? != Some(true)
-            {
-                continue;
-            }
-            let args = eval_all(&call.args, frame, ctx)?;
-            ctx.steps(cost::of_values(&args))?;
-            if call.distinct {
-                if !self.seen[i].insert(GroupKey::new(&args)) {
-                    continue;
-                }
-                kept.add(ctx, &args)?;
-            }
-            if call.order.is_empty() {
-                if call.aggregate.kind == AggregateKind::ArrayAgg {
-                    kept.add(ctx, &args)?;
-                }
-                call.aggregate.update(&mut self.states[i], &args)?;
-                continue;
-            }
-            let mut keys = Vec::with_capacity(call.order.len());
-            for (key, ..) in &call.order {
-                keys.push(eval(key, frame, ctx)?);
-            }
-            kept.add(ctx, &args)?;
-            kept.add(ctx, &keys)?;
-            self.kept[i].push((keys, args));
-        }
-        Ok(())
-    }
-
-    /// The group's row: keys, then results.
-    fn finish(self, calls: &[AggregateCall]) -> Result<Vec<Value>> {
-        let mut row = self.keys;
-        for ((call, mut state), mut kept) in calls.iter().zip(self.states).zip(self.kept) {
-            kept.sort_by(|(a, _), (b, _)| {
-                let keys = call.order.iter().enumerate();
-                let mut orders = keys.map(|(i, (_, desc, nulls_first))| {
-                    compare_key(&a[i], &b[i], *desc, *nulls_first)
-                });
-                orders.find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
-            });
-            for (_, args) in kept {
-                call.aggregate.update(&mut state, &args)?;
-            }
-            row.push(call.aggregate.finish(state)?);
-        }
-        Ok(row)
-    }
-}
 
 /// The groups of one grouping set, in the order of their first rows.
 struct Groups<'p> {
     set: &'p GroupingSet,
+    /// The number of the first group. It is above those of all earlier sets.
+    first_number: i64,
     indexes: HashMap<GroupKey, usize>,
     list: Vec<Group>,
 }
 
 impl<'p> Groups<'p> {
     /// A set without keys has its one group even if there are no rows.
-    fn new(set: &'p GroupingSet, calls: &[AggregateCall]) -> Self {
+    fn new(index: usize, set: &'p GroupingSet, calls: &[AggregateCall]) -> Self {
+        let first_number = (index as i64) << 32;
         let mut list = Vec::new();
         if !set.has_key.contains(&true) {
-            list.push(Group::new(vec![Value::Null; set.has_key.len()], calls));
+            list.push(Group::new(first_number, vec![Value::Null; set.has_key.len()], calls));
         }
         let indexes = HashMap::default();
-        Self { set, indexes, list }
+        Self { set, first_number, indexes, list }
     }
 
     /// The keys of the group's row: NULL for those that the set does not group by.
@@ -132,7 +55,8 @@ impl<'p> Groups<'p> {
         keys: &[Value],
         bytes: &mut Vec<u8>,
         calls: &[AggregateCall],
-        memory: &mut Memory,
+        row: &[Value],
+        overflow: &mut Overflow,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Option<&mut Group>> {
         if !self.set.has_key.contains(&true) {
@@ -142,35 +66,27 @@ impl<'p> Groups<'p> {
         if let Some(index) = self.indexes.get(&bytes[..]) {
             return Ok(Some(&mut self.list[*index]));
         }
-        if !memory.admit(keys, ctx)? {
+        if !overflow.admit(keys, ctx)? {
             return Ok(None);
         }
+        // The states of `min` and `max` hold values of the size of the row's.
+        overflow.kept.charge(Group::bytes(calls) as u64 + row_bytes(row));
         self.indexes
             .insert(GroupKey::from(&bytes[..]), self.list.len());
         let own = Self::own(self.set, keys).cloned().collect();
-        self.list.push(Group::new(own, calls));
+        let number = self.first_number + self.list.len() as i64;
+        self.list.push(Group::new(number, own, calls));
         Ok(self.list.last_mut())
     }
 }
 
-/// The memory of all groups, and the rows of the groups that did not fit.
-struct Memory {
-    kept: Kept,
-    /// Each row is followed by its group's keys and the index of its grouping set.
-    overflow: Option<Box<RowSorter>>,
-}
-
-impl Memory {
-    /// False if a new group must go to `overflow`.
-    fn admit(&mut self, keys: &[Value], ctx: &mut ExecCtx<'_>) -> Result<bool> {
-        if self.overflow.is_none() && !self.kept.fits(ctx, keys) {
-            self.overflow = RowSorter::new(GROUPS, ctx)?.map(Box::new);
-        }
-        match self.overflow {
-            Some(_) => Ok(false),
-            None => self.kept.add(ctx, keys).map(|()| true),
-        }
-    }
+/// The groups after all rows were read.
+struct Collected<'p> {
+    sets: Vec<Groups<'p>>,
+    inputs: Inputs,
+    /// The rows of the groups that did not fit. Each is followed by its group's keys and the index of
+    /// its grouping set.
+    overflow: Overflow,
 }
 
 /// Receives the keys and results of a group of a set. False stops the query.
@@ -212,37 +128,37 @@ pub fn rows(
     {
         return Ok(());
     }
-    let (sets, overflow) = collect(input, grouping, frame, ctx)?;
-    for Groups { set, list, .. } in sets {
+    let collected = collect(input, grouping, frame, ctx)?;
+    let overflow = collected.overflow.finish()?;
+    let mut spilled = collected.inputs.finish(ctx)?;
+    for Groups { set, list, .. } in collected.sets {
         for group in list {
-            if !emit(ctx, set, group.finish(&grouping.calls)?)? {
+            let row = group.finish(&grouping.calls, &mut spilled, ctx)?;
+            if !emit(ctx, set, row)? {
                 return Ok(());
             }
         }
     }
-    overflow.map_or(Ok(()), |rows| {
-        sorted_groups(*rows, grouping, frame, ctx, emit)
-    })
+    drop(spilled);
+    overflow.map_or(Ok(()), |rows| sorted_groups(rows, grouping, frame, ctx, emit))
 }
 
-/// Reads all rows. Returns the groups in memory, and the rows of the others.
+/// Reads all rows.
 fn collect<'p>(
     input: Input<'_>,
     grouping: &'p Grouping,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-) -> Result<(Vec<Groups<'p>>, Option<Box<RowSorter>>)> {
+) -> Result<Collected<'p>> {
     let calls = &grouping.calls;
     let mut sets: Vec<_> = grouping
         .sets
         .iter()
-        .map(|s| Groups::new(s, calls))
+        .enumerate()
+        .map(|(index, set)| Groups::new(index, set, calls))
         .collect();
-    let mut memory = Memory {
-        kept: Kept::new(GROUPS),
-        overflow: None,
-    };
-    let mut kept_args = Kept::new(ARGUMENTS);
+    let mut overflow = Overflow::new("GROUP BY");
+    let mut inputs = Inputs::default();
     // Of the row at hand: nothing is allocated for a group that is there.
     let (mut keys, mut bytes) = (Vec::new(), Vec::new());
     let mut add = |ctx: &mut ExecCtx<'_>, row: &mut Vec<Value>| {
@@ -254,9 +170,9 @@ fn collect<'p>(
         ctx.steps(sets.len() as u64 - 1)?;
         for (index, groups) in (0..).zip(&mut sets) {
             let set = groups.set;
-            if let Some(group) = groups.of(&keys, &mut bytes, calls, &mut memory, ctx)? {
-                group.update(calls, &mut kept_args, &frame, ctx)?;
-            } else if let Some(overflow) = &mut memory.overflow {
+            if let Some(group) = groups.of(&keys, &mut bytes, calls, row, &mut overflow, ctx)? {
+                group.update(calls, &mut inputs, &frame, ctx)?;
+            } else {
                 let values = row.iter().chain(Groups::own(set, &keys)).cloned();
                 let spilled: Vec<Value> = values.chain([Value::Int4(index)]).collect();
                 bytes.extend_from_slice(&index.to_be_bytes());
@@ -279,26 +195,27 @@ fn collect<'p>(
         }
         Input::Rows(produce) => produce(ctx, &mut add)?,
     }
-    Ok((sets, memory.overflow))
+    Ok(Collected { sets, inputs, overflow })
 }
 
-/// Aggregates the rows of `Memory::overflow`, one group at a time.
+/// Aggregates the rows of `Collected::overflow`, one group at a time.
 fn sorted_groups(
-    rows: RowSorter,
+    mut sorted: SortedRows,
     grouping: &Grouping,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
     emit: &mut GroupSink<'_>,
 ) -> Result<()> {
-    let (mut sorted, calls) = (rows.finish()?, &grouping.calls);
+    let calls = &grouping.calls;
     let (mut row, mut current_key) = (Vec::new(), Vec::new());
-    let mut current: Option<(&GroupingSet, Group, Kept)> = None;
+    let mut current: Option<(&GroupingSet, Group, Inputs)> = None;
     loop {
         let key = sorted.next(&mut row, ctx)?;
-        if let Some((set, group, _)) = current.take_if(|_| key != Some(&current_key))
-            && !emit(ctx, set, group.finish(calls)?)?
-        {
-            return Ok(());
+        if let Some((set, group, inputs)) = current.take_if(|_| key != Some(&current_key)) {
+            let finished = group.finish(calls, &mut inputs.finish(ctx)?, ctx)?;
+            if !emit(ctx, set, finished)? {
+                return Ok(());
+            }
         }
         let Some(key) = key else { return Ok(()) };
         key.clone_into(&mut current_key);
@@ -307,11 +224,11 @@ fn sorted_groups(
         let start = || {
             (
                 &grouping.sets[index as usize],
-                Group::new(keys, calls),
-                Kept::new(ARGUMENTS),
+                Group::new(0, keys, calls),
+                Inputs::default(),
             )
         };
-        let (_, group, kept) = current.get_or_insert_with(start);
-        group.update(calls, kept, &frame.with_row(&row), ctx)?;
+        let (_, group, inputs) = current.get_or_insert_with(start);
+        group.update(calls, inputs, &frame.with_row(&row), ctx)?;
     }
 }

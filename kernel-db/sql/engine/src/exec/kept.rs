@@ -14,6 +14,8 @@ pub struct Kept {
     what: &'static str,
     rows: usize,
     bytes: u64,
+    /// See [`Kept::charge`].
+    other_bytes: u64,
 }
 
 impl Kept {
@@ -22,6 +24,7 @@ impl Kept {
             what,
             rows: 0,
             bytes: 0,
+            other_bytes: 0,
         }
     }
 
@@ -32,7 +35,12 @@ impl Kept {
         let overhead = self.rows * (ENTRY_BYTES + size_of_val(row));
         self.rows < ROWS_MAX
             && bytes <= ctx.env.budget.result_bytes_max()
-            && bytes + overhead as u64 <= kernel_base::meter::spill_bytes()
+            && bytes + overhead as u64 + self.other_bytes <= kernel_base::meter::spill_bytes()
+    }
+
+    /// Counts memory beside the rows. It makes later rows spill sooner, but never fail.
+    pub fn charge(&mut self, bytes: u64) {
+        self.other_bytes += bytes;
     }
 
     /// One more; 54000 past a bound.

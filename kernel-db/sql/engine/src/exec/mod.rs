@@ -141,7 +141,7 @@ pub struct ExecCtx<'a> {
     queued: Seldom<triggers::Queued>,
     pub answers: Option<Box<advisory::Answers>>,
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
-    working: Seldom<(usize, Rc<Vec<Vec<Value>>>)>,
+    working: Seldom<(usize, Rc<spill::RowList>)>,
     pub statement: Option<Box<statement::StatementState>>,
     snapshots: snapshot::Snapshots,
     pub batch: batches::State,
@@ -297,13 +297,13 @@ impl<'a> ExecCtx<'a> {
     }
 
     /// Rows kept under this number.
-    fn working(&self, id: usize) -> Option<Rc<Vec<Vec<Value>>>> {
+    fn working(&self, id: usize) -> Option<Rc<spill::RowList>> {
         let found = self.working.iter().find(|(of, _)| *of == id);
         found.map(|(_, rows)| Rc::clone(rows))
     }
 
     /// Keeps other rows under this number, or none.
-    fn set_working(&mut self, id: usize, rows: Option<Rc<Vec<Vec<Value>>>>) {
+    fn set_working(&mut self, id: usize, rows: Option<Rc<spill::RowList>>) {
         self.working.retain(|(of, _)| *of != id);
         self.working.extend(rows.map(|rows| (id, rows)));
     }

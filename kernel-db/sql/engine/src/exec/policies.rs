@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::statement::StatementState;
 use super::truth::truth;
+use super::spill::RowList;
 use super::{ExecCtx, Frame};
 use crate::catalog::denied;
 use crate::plan::{Expr, PolicyCheck, RowRules};
@@ -49,7 +50,7 @@ impl Expr {
 #[derive(Default)]
 pub(super) struct PresentCaches {
     subqueries: Vec<(usize, Value)>,
-    working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
+    working: Vec<(usize, Rc<RowList>)>,
     statement: Option<Box<StatementState>>,
 }
 

@@ -1,22 +1,21 @@
 //! Queries: rows of FROM or of its groups, projection, DISTINCT, ORDER BY, LIMIT.
 
+mod set_operation;
+
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-use foldhash::{HashMap, HashSet};
-
 use super::eval::{eval, eval_all};
 use super::group::Produce;
-use super::kept::Kept;
 use super::limit::Limit;
-use super::spill::{OrderBy, Windows};
+use super::spill::{Distinct, OrderBy, Windows};
 use super::truth::truth;
 use super::{ExecCtx, Frame, group, recursive, row_locks, steps};
 use crate::Value;
-use crate::compare::{GroupKey, compare};
+use crate::compare::compare;
 use crate::explain::Operator;
 use crate::extensions::batches;
-use crate::plan::{Query, QueryBody, SetKind, SortKey, WindowCall};
+use crate::plan::{Query, QueryBody, SortKey, WindowCall};
 use kernel_base::error::{Error, Result};
 
 /// Free stack for one level of subqueries, with its joins and expressions.
@@ -60,9 +59,6 @@ fn run_own(
         return Ok(());
     };
     let wanted = query.is_top().then(|| limit.rows());
-    let mut seen: Option<HashSet<GroupKey>> = query.distinct.then(HashSet::default);
-    let mut firsts: HashSet<GroupKey> = HashSet::default();
-    let (mut kept_firsts, mut kept_seen) = (Kept::new("DISTINCT ON"), Kept::new("DISTINCT"));
     let mut emit = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| limit.pass(row, ctx, sink);
     if !query.locks.is_empty() {
         ctx.require_present("lock rows")?;
@@ -70,14 +66,8 @@ fn run_own(
             return row_locks::body(query, is_stopped, frame, ctx, &mut emit);
         }
     }
-    let mut last = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
-        ctx.count(query, Operator::Sort, 0, 1);
+    let mut finish = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
         if !query.distinct_on.is_empty() {
-            let key = query.distinct_on.iter().map(|place| &row[*place]);
-            if !firsts.insert(GroupKey::new(key)) {
-                return Ok(true);
-            }
-            kept_firsts.add(ctx, &row)?;
             ctx.count(query, Operator::Unique, 0, 1);
         }
         match query.late.is_empty() {
@@ -85,38 +75,56 @@ fn run_own(
             false => complete(query, row, frame, ctx, &mut emit),
         }
     };
-    let mut distinct = |ctx: &mut ExecCtx<'_>, row: &[Value]| {
-        let new = seen
-            .as_mut()
-            .is_none_or(|seen| seen.insert(GroupKey::new(row)));
-        if new && query.distinct {
-            kept_seen.add(ctx, row)?;
-            ctx.count(query, Operator::Unique, 0, 1);
+    let places = &query.distinct_on;
+    let mut firsts = (!places.is_empty()).then(|| Box::new(Distinct::new("DISTINCT ON", places)));
+    let mut last = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
+        ctx.count(query, Operator::Sort, 0, 1);
+        match &mut firsts {
+            Some(firsts) => firsts.push(row, ctx, &mut finish),
+            None => finish(ctx, row),
         }
-        ctx.count(query, Operator::Body, 0, 1);
-        Ok::<_, Error>(new)
     };
     if query.sort.is_empty() {
-        return body(query, frame, ctx, &mut |ctx, row| {
-            if distinct(ctx, &row)? {
-                last(ctx, row)
-            } else {
-                Ok(true)
-            }
-        });
+        distinct_rows(query, None, frame, ctx, &mut last)?;
+    } else {
+        let mut sort = OrderBy::new(&query.sort, wanted);
+        distinct_rows(query, wanted, frame, ctx, &mut |ctx, row| {
+            sort.push(row, ctx).map(|()| true)
+        })?;
+        sort.finish(ctx, &mut last)?;
     }
-    let mut sort = OrderBy::new(&query.sort, wanted);
-    let mut add = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
-        if distinct(ctx, &row)? {
-            sort.push(row, ctx)?;
+    firsts.map_or(Ok(()), |firsts| firsts.finish(ctx, &mut finish))
+}
+
+/// Projected rows, without duplicates if the query has DISTINCT. With `top`, the rows that are not
+/// among the first so many of the sort may be missing.
+#[inline]
+fn distinct_rows(
+    query: &Query,
+    top: Option<usize>,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut Sink<'_>,
+) -> Result<()> {
+    let mut pass = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
+        if query.distinct {
+            ctx.count(query, Operator::Unique, 0, 1);
         }
-        Ok(true)
+        sink(ctx, row)
     };
-    match wanted.filter(|_| ctx.store.pushdown().is_some()) {
+    let mut distinct = query.distinct.then(|| Box::new(Distinct::new("DISTINCT", &[])));
+    let mut add = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
+        ctx.count(query, Operator::Body, 0, 1);
+        match &mut distinct {
+            Some(distinct) => distinct.push(row, ctx, &mut pass),
+            None => pass(ctx, row),
+        }
+    };
+    match top.filter(|_| ctx.store.pushdown().is_some()) {
         Some(count) if batches()?.top_rows(query, count, frame, ctx, &mut add)? => {}
         _ => body(query, frame, ctx, &mut add)?,
     }
-    sort.finish(ctx, &mut last)
+    distinct.map_or(Ok(()), |distinct| distinct.finish(ctx, &mut pass))
 }
 
 /// Puts things in the order of their rows.
@@ -228,7 +236,7 @@ fn body(
             right,
             kind,
             all,
-        } => set_operation(left, right, *kind, *all, frame, ctx, sink),
+        } => set_operation::run(left, right, *kind, *all, frame, ctx, sink),
         QueryBody::Recursive(query) => recursive::run(query, frame, ctx, sink),
         QueryBody::Select { .. } => input_rows(query, frame, ctx, &mut |ctx, row| {
             project(query, row, frame, ctx, sink)
@@ -338,70 +346,4 @@ fn project(
         true => one(ctx, row),
         false => steps::extend(&query.sets, row, frame, ctx, &mut |ctx, row| one(ctx, row)),
     }
-}
-
-fn set_operation(
-    left: &Query,
-    right: &Query,
-    kind: SetKind,
-    all: bool,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-    sink: &mut Sink<'_>,
-) -> Result<()> {
-    if kind == SetKind::Union {
-        let mut seen = HashSet::default();
-        let mut kept = Kept::new("UNION");
-        let mut going = true;
-        for side in [left, right] {
-            if !going {
-                break;
-            }
-            run(side, frame, ctx, &mut |ctx, row| {
-                if !all {
-                    if !seen.insert(GroupKey::new(&row)) {
-                        return Ok(true);
-                    }
-                    kept.add(ctx, &row)?;
-                }
-                going = sink(ctx, row)?;
-                Ok(going)
-            })?;
-        }
-        return Ok(());
-    }
-    // How often each row is on the right side; EXCEPT takes those away, INTERSECT keeps as many.
-    let mut counts: HashMap<GroupKey, u64> = HashMap::default();
-    let mut kept = Kept::new("the set operation");
-    run(right, frame, ctx, &mut |ctx, row| {
-        let count = counts.entry(GroupKey::new(&row)).or_default();
-        *count += 1;
-        if *count == 1 {
-            kept.add(ctx, &row)?;
-        }
-        Ok(true)
-    })?;
-    let mut given: HashSet<GroupKey> = HashSet::default();
-    run(left, frame, ctx, &mut |ctx, row| {
-        let key = GroupKey::new(&row);
-        let there = match counts.get_mut(&key) {
-            Some(n) if *n > 0 => {
-                if all {
-                    *n -= 1;
-                }
-                true
-            }
-            _ => false,
-        };
-        if there != (kind == SetKind::Intersect) {
-            return Ok(true);
-        }
-        if !all {
-            if !given.insert(key) {
-                return Ok(true);
-            }
-            kept.add(ctx, &row)?;
-        }
-        sink(ctx, row)
-    })
 }

@@ -1,12 +1,13 @@
 //! The rows of one step's source: a table, a subquery, a WITH query or functions.
 
+mod subquery_keys;
+
 use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use bytes::Bytes;
 
-use super::eval::{eval, eval_all, kept};
-use super::kept::Kept;
+use super::eval::{eval, eval_all};
 use super::{ExecCtx, Frame, heads, policies, query, recursive, rows_call, scan};
 use crate::compare::compare;
 use crate::extensions::batches;
@@ -34,6 +35,9 @@ pub fn rows(
     match &step.source {
         Source::Table { access, .. } => match &step.each {
             None => table_rows(step, access, frame, ctx, f),
+            Some(Each::Rows(Expr::Subquery { query, once, .. })) => {
+                subquery_keys::rows(step, query, *once, frame, ctx, f)
+            }
             Some(each) => {
                 let values = each_value(each, frame, ctx)?;
                 lookups(step, &values, frame, ctx, f)
@@ -64,7 +68,7 @@ pub fn rows(
             }
             let rows = ctx.working(*id);
             let rows = rows.ok_or_else(|| Error::internal(format!("{name} outside of itself")))?;
-            listed(&rows, ctx, f)
+            rows.each(ctx, |ctx, row| give(row, ctx, f))
         }
         Source::Query(query) => query_rows(query, frame, ctx, f),
         Source::Functions { calls, ordinality } => {
@@ -135,7 +139,7 @@ fn read_table(
     scan::rows((table, fields), access, frame, ctx, &mut found)
 }
 
-/// Walks the step's access path once for each value.
+/// Walks the step's access path once for each value. A record holds the values of several columns.
 pub(super) fn lookups(
     step: &Step,
     values: &[Value],
@@ -195,7 +199,7 @@ fn query_rows(
                 rows
             }
         };
-        return listed(&rows, ctx, f);
+        return rows.each(ctx, |ctx, row| give(row, ctx, f));
     }
     let mut flow = ControlFlow::Continue(());
     let may_stop = ctx.batch.may_stop;
@@ -210,36 +214,16 @@ fn query_rows(
     Ok(flow)
 }
 
-/// The values that an access path is walked for. A record holds the values of several columns.
+/// The values that an access path is walked for.
 fn each_value(each: &Each, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Vec<Value>> {
     let list = match each {
         Each::List(list) => return Ok(distinct(eval_all(list, frame, ctx)?)),
         Each::Elements(array) => eval(array, frame, ctx)?,
-        Each::Rows(Expr::Subquery { query, once, .. }) => {
-            kept(query, *once, ctx, |ctx| query_values(query, frame, ctx))?
-        }
         Each::Rows(_) | Each::Joined { .. } => {
             return Err(Error::internal("keys without a source"));
         }
     };
-    Ok(match &list {
-        Value::Record(values) => values.to_vec(),
-        list => distinct(array::items(list).map_or_else(Vec::new, |items| items.to_vec())),
-    })
-}
-
-/// The distinct rows of a subquery, as the fields of one record.
-fn query_values(query: &Query, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
-    let (mut values, mut kept) = (Vec::new(), Kept::new("IN"));
-    query::run(query, &frame.inner(), ctx, &mut |ctx, mut row| {
-        kept.add(ctx, &row)?;
-        values.push(match row.len() {
-            1 => row.swap_remove(0),
-            _ => Value::Record(row.into()),
-        });
-        Ok(true)
-    })?;
-    Ok(Value::Record(distinct(values).into()))
+    Ok(distinct(array::items(&list).map_or_else(Vec::new, |items| items.to_vec())))
 }
 
 /// In order, without duplicates and without NULL.

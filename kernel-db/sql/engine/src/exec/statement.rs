@@ -7,7 +7,7 @@ use std::rc::Rc;
 use super::ExecCtx;
 use super::hashed::Cached;
 use super::policies::PresentCaches;
-use super::spill::DiskTable;
+use super::spill::{DiskTable, RowList};
 use crate::explain::{Actuals, Operator};
 
 #[derive(Default)]
@@ -16,6 +16,8 @@ pub struct StatementState {
     pub(super) steps: HashMap<usize, Cached>,
     /// The spilled rows of IN subqueries, by the query's address.
     pub(super) in_sets: HashMap<usize, Rc<DiskTable>>,
+    /// The spilled keys that subqueries give to access paths, by the query's address.
+    pub(super) key_lists: HashMap<usize, Rc<RowList>>,
     /// The addresses of the inner queries that have no batch plan.
     pub by_rows: HashSet<usize>,
     /// Present under EXPLAIN ANALYZE.

@@ -35,7 +35,7 @@ pub trait PartitionRows {
 }
 
 /// Receives the value of each row of a partition, in their order.
-pub type Results<'r> = dyn FnMut(Value) -> Result<()> + 'r;
+pub type Results<'r> = dyn FnMut(&mut ExecCtx<'_>, Value) -> Result<()> + 'r;
 
 impl PartitionRows for &[Entry] {
     fn key(&self, row: usize) -> Value {
@@ -99,38 +99,6 @@ pub fn extend(
     Ok(())
 }
 
-/// As `extend`, for the sorted rows of one partition of all `calls`. `orders` has the ORDER BY
-/// values of each row, and `bytes_left` is what remains of `BYTES_MAX`.
-pub fn extend_partition(
-    rows: &mut [Vec<Value>],
-    orders: &[Vec<Value>],
-    calls: &[WindowCall],
-    bytes_left: &mut usize,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<()> {
-    for call in calls {
-        let bounds = Bounds::of(call, frame, ctx)?;
-        let mut entries = Vec::with_capacity(rows.len());
-        for (at, (row, order)) in rows.iter().zip(orders).enumerate() {
-            let frame = frame.with_row(row);
-            let counts = counts(call, &frame, ctx)?;
-            entries.push(Entry {
-                at,
-                partition: Vec::new(),
-                order: order.clone(),
-                args: eval_all(if counts { &call.args } else { &[] }, &frame, ctx)?,
-                counts,
-            });
-        }
-        let values = values_of(call, &entries, &bounds, bytes_left, ctx)?;
-        rows.iter_mut()
-            .zip(values)
-            .for_each(|(row, value)| row.push(value));
-    }
-    Ok(())
-}
-
 /// True if the call's FILTER lets the row through.
 pub fn counts(call: &WindowCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<bool> {
     match &call.filter {
@@ -181,7 +149,7 @@ fn values_of(
     peers.find(rows.len(), |row| {
         by_order(call, &rows[row - 1], &rows[row]).is_ne()
     });
-    Partition::new(call, &rows, &peers).values(bounds, bytes_left, ctx, &mut |value| {
+    Partition::new(call, &rows, &peers).values(bounds, bytes_left, ctx, &mut |_, value| {
         values.push(value);
         Ok(())
     })?;
@@ -200,14 +168,24 @@ pub struct Peers {
 impl Peers {
     /// Replaces the groups by those of `count` rows. `differs` compares a row with the previous one.
     pub fn find(&mut self, count: usize, differs: impl Fn(usize) -> bool) {
+        self.clear();
+        for row in 0..count {
+            self.push(row == 0 || differs(row));
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
         self.groups.clear();
         self.starts.clear();
-        for row in 0..count {
-            if row == 0 || differs(row) {
-                self.starts.push(row as u32);
-            }
-            self.groups.push(self.starts.len() as u32 - 1);
+    }
+
+    /// Adds a row. The first one must start a group.
+    #[inline]
+    pub(super) fn push(&mut self, starts_group: bool) {
+        if starts_group {
+            self.starts.push(self.groups.len() as u32);
         }
+        self.groups.push(self.starts.len() as u32 - 1);
     }
 
     /// The number of rows.
@@ -268,7 +246,8 @@ impl<'a> Partition<'a> {
         }
         for i in 0..self.peers.count() {
             ctx.step()?;
-            out(self.own(i, bounds, ctx)?)?;
+            let value = self.own(i, bounds, ctx)?;
+            out(ctx, value)?;
         }
         Ok(())
     }
@@ -288,7 +267,7 @@ impl<'a> Partition<'a> {
             ctx.step()?;
             let frame = self.frame(bounds, i, ctx)?;
             if let Some(last) = last.as_ref().filter(|_| frame == done) {
-                out(last.clone())?;
+                out(ctx, last.clone())?;
                 continue;
             }
             let moved = frame.moved_from(&done);
@@ -319,7 +298,7 @@ impl<'a> Partition<'a> {
                 *left = left.checked_sub(size(&value)).ok_or_else(too_long)?;
             }
             last = Some(value.clone());
-            out(value)?;
+            out(ctx, value)?;
         }
         Ok(())
     }

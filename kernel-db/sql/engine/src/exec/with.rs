@@ -3,14 +3,15 @@
 //! All parts read the tables as they were when the statement began. The statement's snapshot
 //! therefore also covers each table that a part writes and a later part uses.
 
-use std::collections::HashSet;
+use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use super::analyze::run_counted;
-use super::{Done, ExecCtx};
+use super::spill::{RowList, SeenRows};
+use super::{Done, ExecCtx, Frame, recursive};
 use crate::Value;
-use crate::compare::GroupKey;
-use crate::plan::{Tables, With};
+use crate::explain::Operator;
+use crate::plan::{Plan, Tables, With};
 use kernel_base::error::{Error, Result};
 
 pub(super) fn run(
@@ -30,11 +31,11 @@ pub(super) fn run(
                     .count
             }
             Some((_, id)) => {
-                let done = run_counted(&part.plan, ctx, params, usize::MAX)?;
+                let rows = rows_of(&part.plan, ctx, params)?;
                 if let Some((_, clause)) = with.merge.filter(|(joined, _)| joined == id) {
-                    check_matched_once(&done.rows, clause)?;
+                    check_matched_once(&rows, clause, ctx)?;
                 }
-                ctx.set_working(*id, Some(Rc::new(done.rows)));
+                ctx.set_working(*id, Some(Rc::new(rows)));
             }
         }
     }
@@ -44,11 +45,26 @@ pub(super) fn run(
     main.ok_or_else(|| Error::internal("WITH without a main statement"))
 }
 
+fn rows_of(plan: &Plan, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<RowList> {
+    let Plan::Query(query) = plan else {
+        let done = run_counted(plan, ctx, params, usize::MAX)?;
+        return Ok(RowList::of("WITH", done.rows));
+    };
+    let rows = recursive::all_rows(query, &Frame::new(params), ctx)?;
+    ctx.count(plan, Operator::Write, 1, rows.count() as u64);
+    Ok(rows)
+}
+
 /// 21000 if MERGE would update or delete one row of its target for two source rows.
-fn check_matched_once(joined: &[Vec<Value>], clause: usize) -> Result<()> {
-    let mut seen = HashSet::new();
-    let mut acted_on = joined.iter().filter(|row| row[clause].as_int() > Some(0));
-    if acted_on.all(|row| seen.insert(GroupKey::new(&row[clause + 1..]))) {
+fn check_matched_once(joined: &RowList, clause: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let mut seen = SeenRows::new("MERGE");
+    let flow = joined.each(ctx, |ctx, row| {
+        if row[clause].as_int() > Some(0) && !seen.insert(&row[clause + 1..], ctx)? {
+            return Ok(ControlFlow::Break(()));
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    if flow.is_continue() {
         return Ok(());
     }
     Err(Error::new(

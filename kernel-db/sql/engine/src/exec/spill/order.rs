@@ -77,13 +77,6 @@ impl<'q> OrderBy<'q> {
             }
             return Ok(());
         };
-        let (mut sorted, mut row) = (sorter.finish()?, Vec::new());
-        while sorted.next(&mut row, ctx)?.is_some() {
-            let next = Vec::with_capacity(row.len());
-            if !sink(ctx, std::mem::replace(&mut row, next))? {
-                break;
-            }
-        }
-        Ok(())
+        sorter.finish()?.pass(ctx, sink)
     }
 }

@@ -7,6 +7,7 @@ use crate::Value;
 use crate::codec::value;
 use crate::exec::ExecCtx;
 use crate::exec::kept::Kept;
+use crate::exec::query::Sink;
 use kernel_base::error::Result;
 
 /// The first byte of a payload: values follow, or the index of a row in `Held`.
@@ -24,10 +25,36 @@ pub fn has_record(value: &Value) -> bool {
 }
 
 /// The rows that contain records. They stay in memory.
-#[derive(Default)]
-pub(super) struct Held(Vec<Vec<Value>>);
+pub(super) struct Held {
+    rows: Vec<Vec<Value>>,
+    kept: Kept,
+}
 
 impl Held {
+    /// `what` names the operator in errors.
+    pub fn new(what: &'static str) -> Self {
+        Self {
+            rows: Vec::new(),
+            kept: Kept::new(what),
+        }
+    }
+
+    /// Replaces `payload` by that of `row`.
+    #[inline]
+    pub fn encode(&mut self, payload: &mut Vec<u8>, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+        payload.clear();
+        if row.iter().any(has_record) {
+            self.kept.add(ctx, row)?;
+            payload.push(HELD);
+            value::put_len(payload, self.rows.len() as u64);
+            self.rows.push(row.to_vec());
+        } else {
+            payload.push(ENCODED);
+            value::put_all(payload, row);
+        }
+        Ok(())
+    }
+
     /// Replaces `row` by the row of a payload.
     #[inline]
     pub fn decode(&self, buffer: &Bytes, payload: &[u8], row: &mut Vec<Value>) -> Result<()> {
@@ -35,7 +62,7 @@ impl Held {
         let (kind, mut rest) = payload.split_first().ok_or_else(damaged)?;
         let number = value::take_len(&mut rest).ok_or_else(damaged)?;
         if *kind == HELD {
-            row.extend_from_slice(self.0.get(number as usize).ok_or_else(damaged)?);
+            row.extend_from_slice(self.rows.get(number as usize).ok_or_else(damaged)?);
             return Ok(());
         }
         for _ in 0..number {
@@ -48,7 +75,6 @@ impl Held {
 pub struct RowSorter {
     sorter: Sorter,
     held: Held,
-    kept: Kept,
     payload: Vec<u8>,
 }
 
@@ -57,24 +83,14 @@ impl RowSorter {
     pub fn new(what: &'static str, ctx: &mut ExecCtx<'_>) -> Result<Option<Self>> {
         Ok(Sorter::new(ctx)?.map(|sorter| Self {
             sorter,
-            held: Held::default(),
-            kept: Kept::new(what),
+            held: Held::new(what),
             payload: Vec::new(),
         }))
     }
 
     #[inline]
     pub fn push(&mut self, key: &[u8], row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
-        self.payload.clear();
-        if row.iter().any(has_record) {
-            self.kept.add(ctx, row)?;
-            self.payload.push(HELD);
-            value::put_len(&mut self.payload, self.held.0.len() as u64);
-            self.held.0.push(row.to_vec());
-        } else {
-            self.payload.push(ENCODED);
-            value::put_all(&mut self.payload, row);
-        }
+        self.held.encode(&mut self.payload, row, ctx)?;
         self.sorter.push(key, &self.payload, ctx)
     }
 
@@ -100,5 +116,17 @@ impl SortedRows {
         };
         self.held.decode(record.buffer, record.payload, row)?;
         Ok(Some(record.key))
+    }
+
+    /// Passes the rows on, until `sink` stops.
+    pub fn pass(mut self, ctx: &mut ExecCtx<'_>, sink: &mut Sink<'_>) -> Result<()> {
+        let mut row = Vec::new();
+        while self.next(&mut row, ctx)?.is_some() {
+            let next = Vec::with_capacity(row.len());
+            if !sink(ctx, std::mem::replace(&mut row, next))? {
+                break;
+            }
+        }
+        Ok(())
     }
 }

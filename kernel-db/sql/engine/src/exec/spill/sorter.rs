@@ -1,7 +1,7 @@
 //! A stable external merge sort of records, each a key and a payload.
 //!
 //! Records collect in one buffer. A full buffer is sorted and appended to the temporary file as a
-//! run. All runs and the last buffer are merged in one pass.
+//! run. All runs are merged in one pass.
 
 use std::ops::Range;
 
@@ -87,6 +87,13 @@ impl Sorter {
             self.write_run()?;
         }
         let at = self.data.len() as u32;
+        let length = HEADER_BYTES + key.len() + payload.len();
+        let capacity = self.data.capacity();
+        // The buffer must not double beyond its bound.
+        if self.data.len() + length > capacity && 2 * capacity > self.bytes_max {
+            let room = self.bytes_max.saturating_sub(self.data.len());
+            self.data.reserve_exact(length.max(room));
+        }
         put_record(&mut self.data, key, payload)?;
         self.entries.push(Entry {
             prefix: prefix_of(key),
@@ -131,6 +138,12 @@ impl Sorter {
     }
 
     pub fn finish(mut self) -> Result<Sorted> {
+        // The operator that reads the records needs the memory.
+        if !self.runs.is_empty() {
+            self.write_run()?;
+            self.data = Vec::new();
+            self.entries = Vec::new();
+        }
         self.sort();
         let read_bytes = (self.bytes_max / (self.runs.len() + 1)).clamp(IO_BYTES_MIN, IO_BYTES_MAX);
         let on_disk = self.runs.into_iter().map(Rest::File);

@@ -1,23 +1,23 @@
 //! Window functions over many rows.
 //!
 //! Consecutive calls with the same PARTITION BY and ORDER BY form a pass. A pass sorts the rows,
-//! appends its values to them, and feeds the next pass. Ranks and running aggregates need no memory
-//! beyond one group of peers (`running.rs`). The other calls keep one window partition in memory.
+//! appends its values to them, and feeds the next pass. Ranks and running aggregates collect only
+//! one group of peers (`running.rs`), and the other calls one window partition (`partition.rs`).
 //! The rows leave in the same order as from `window.rs`, which handles small inputs.
 
+mod partition;
 mod running;
 
 use std::ops::ControlFlow;
 
-use super::rows::SortedRows;
-use super::{ENCODED_ROWS_MIN, RowSorter, damaged, put_key, put_sort_key};
+use super::{ENCODED_ROWS_MIN, RowSorter, SortedRows, damaged, no_file, put_key, put_sort_key};
 use crate::Value;
 use crate::exec::eval::{eval, peek, value};
 use crate::exec::kept::Kept;
 use crate::exec::steps::RowSink;
 use crate::exec::{ExecCtx, Frame, window};
 use crate::plan::WindowCall;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 
 const WHAT: &str = "a window function";
 
@@ -85,8 +85,7 @@ impl<'q> Windows<'q> {
         };
         let mut bytes_left = window::BYTES_MAX;
         while !pass.later.is_empty() {
-            let next = Pass::new(pass.later, false, ctx)?;
-            let mut next = next.ok_or_else(|| Error::internal("no second temporary file"))?;
+            let mut next = Pass::new(pass.later, false, ctx)?.ok_or_else(no_file)?;
             pass.run(&mut bytes_left, frame, ctx, &mut |ctx, row, number| {
                 next.push(row, number, frame, ctx)
                     .map(ControlFlow::Continue)
@@ -181,7 +180,7 @@ impl<'q> Pass<'q> {
         };
         match self.is_running {
             true => running::run(self.calls, input, frame, ctx, output),
-            false => by_partition(self.calls, input, bytes_left, frame, ctx, output),
+            false => partition::run(self.calls, input, bytes_left, frame, ctx, output),
         }
     }
 }
@@ -224,40 +223,5 @@ impl Input {
         };
         key.clone_into(self.previous.get_or_insert_default());
         Ok(Some(position))
-    }
-}
-
-fn by_partition(
-    calls: &[WindowCall],
-    mut input: Input,
-    bytes_left: &mut usize,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-    output: &mut Output<'_>,
-) -> Result<()> {
-    const PARTITION: &str = "one partition of a window";
-    let (mut rows, mut orders, mut numbers) = (Vec::new(), Vec::new(), Vec::new());
-    let mut kept = Kept::new(PARTITION);
-    loop {
-        let mut row = Vec::new();
-        let position = input.next(&mut row, ctx)?;
-        if position.as_ref().is_none_or(|next| next.starts_partition) {
-            window::extend_partition(&mut rows, &orders, calls, bytes_left, frame, ctx)?;
-            for (mut row, number) in rows.drain(..).zip(numbers.drain(..)) {
-                if output(ctx, &mut row, number)?.is_break() {
-                    return Ok(());
-                }
-            }
-            orders.clear();
-            kept = Kept::new(PARTITION);
-        }
-        let Some(position) = position else {
-            return Ok(());
-        };
-        let width = row.len().saturating_sub(calls[0].order.len());
-        orders.push(row.split_off(width));
-        kept.add(ctx, &row)?;
-        rows.push(row);
-        numbers.push(position.number);
     }
 }

@@ -6,7 +6,7 @@ use super::{Input, Output};
 use crate::Value;
 use crate::aggregate::{Aggregate, State};
 use crate::exec::eval::eval_all;
-use crate::exec::kept::Kept;
+use crate::exec::spill::{RowList, damaged};
 use crate::exec::{ExecCtx, Frame, window};
 use crate::plan::{Exclusion, FrameBound, FrameUnits, WindowCall, WindowFunction};
 use kernel_base::error::Result;
@@ -80,14 +80,15 @@ pub(super) fn run(
 ) -> Result<()> {
     let mut totals = totals(calls);
     let waits_for_peers = totals.iter().any(Total::includes_peers);
-    let (mut row, mut peers, mut kept) = (Vec::new(), Vec::new(), Kept::new(PEERS));
+    let mut row = Vec::new();
+    let mut peers = RowList::new(PEERS);
     let (mut row_number, mut rank, mut dense_rank) = (0, 0, 0);
     while let Some(position) = input.next(&mut row, ctx)? {
-        if position.starts_peers && !peers.is_empty() {
-            if finish_peers(&mut peers, &totals, calls.len(), ctx, output)?.is_break() {
-                return Ok(());
-            }
-            kept = Kept::new(PEERS);
+        if position.starts_peers
+            && peers.count() > 0
+            && finish_peers(&mut peers, &totals, calls.len(), ctx, output)?.is_break()
+        {
+            return Ok(());
         }
         if position.starts_partition {
             (row_number, dense_rank) = (0, 0);
@@ -113,8 +114,9 @@ pub(super) fn run(
             }
         }
         if waits_for_peers {
-            kept.add(ctx, &row[..width])?;
-            peers.push((std::mem::take(&mut row), position.number));
+            row.push(Value::Int8(position.number));
+            let next = Vec::with_capacity(row.len());
+            peers.push(std::mem::replace(&mut row, next), ctx)?;
         } else if output(ctx, &mut row, position.number)?.is_break() {
             return Ok(());
         }
@@ -122,25 +124,30 @@ pub(super) fn run(
     finish_peers(&mut peers, &totals, calls.len(), ctx, output).map(drop)
 }
 
-/// Completes a group of peers and passes it on. Its rows end with the values of `calls` calls.
+/// Completes a group of peers and passes it on. Its rows end with the values of `calls` calls,
+/// and their numbers.
 fn finish_peers(
-    peers: &mut Vec<(Vec<Value>, i64)>,
+    peers: &mut RowList,
     totals: &[Total<'_>],
     calls: usize,
     ctx: &mut ExecCtx<'_>,
     output: &mut Output<'_>,
 ) -> Result<ControlFlow<()>> {
+    let mut values = Vec::new();
     for total in totals.iter().filter(|total| total.includes_peers()) {
-        let value = total.value()?;
-        for (row, _) in peers.iter_mut() {
-            let at = row.len() - calls + total.index;
-            row[at] = value.clone();
-        }
+        values.push((total.index, total.value()?));
     }
-    for (mut row, number) in peers.drain(..) {
-        if output(ctx, &mut row, number)?.is_break() {
+    for index in 0..peers.count() {
+        let mut row = peers.take(index)?;
+        let number = row.pop().and_then(|number| number.as_int());
+        let first_call = row.len() - calls;
+        for (call, value) in &values {
+            row[first_call + call] = value.clone();
+        }
+        if output(ctx, &mut row, number.ok_or_else(damaged)?)?.is_break() {
             return Ok(ControlFlow::Break(()));
         }
     }
+    peers.clear();
     Ok(ControlFlow::Continue(()))
 }
