@@ -162,7 +162,7 @@ fn add_tables(query: &Query, tables: &mut Vec<Arc<Table>>) -> bool {
     is_pure
 }
 
-fn replicas(ctx: &mut ExecCtx<'_>) -> Vec<Option<Arc<dyn Replica>>> {
+pub fn replicas(ctx: &mut ExecCtx<'_>) -> Vec<Option<Arc<dyn Replica>>> {
     let all = ctx.store.pushdown().map(|own| own.replicas(None));
     all.into_iter().flatten().map(|(_, own)| own).collect()
 }

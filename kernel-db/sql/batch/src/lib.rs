@@ -94,6 +94,11 @@ impl BatchExtension for BatchExecutor {
         pushdown::groups(steps, grouping, frame, ctx, sink)
     }
 
+    fn rows_guess(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Option<u64> {
+        let has_replica = choice::replicas(ctx).iter().any(Option::is_some);
+        has_replica.then(|| choice::size(table, ctx).0)
+    }
+
     fn refresh_statistics(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<()> {
         statistics::refresh(table, ctx)
     }

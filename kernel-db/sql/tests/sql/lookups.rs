@@ -349,12 +349,31 @@ fn lookups_in_other_partitions_are_batched() {
         // The join changes from lookups to a scan.
         (
             "SELECT count(*) FROM job JOIN output ON output.job = owner",
-            400,
+            60,
+        ),
+        ("SELECT count(*) FROM job a JOIN job b ON b.id = a.owner", 45),
+        // A join from known partitions never scans.
+        (
+            "SELECT sum(size) FROM generate_series(1, 1000) n LEFT JOIN output ON job = n",
+            20,
+        ),
+        (
+            "SELECT sum(size) FROM generate_series(1, 1000) n LEFT JOIN step ON job = n",
+            20,
         ),
     ] {
         let requests = requests(&mut db, sql);
         assert!(requests <= requests_max, "{sql}: {requests}");
     }
+}
+
+#[test]
+fn a_join_of_a_table_with_itself_reads_it_twice() {
+    let mut db = database();
+    db.rows.scanned = 0;
+    let sql = "SELECT count(*) FROM job a JOIN job b ON b.id = a.owner";
+    assert_eq!(db.show(sql), [ROWS.to_string()]);
+    assert_eq!(db.rows.scanned as u64, 2 * ROWS);
 }
 
 #[test]

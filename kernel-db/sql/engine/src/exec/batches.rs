@@ -56,6 +56,9 @@ pub trait BatchExtension: Sync {
         sink: &mut Sink<'_>,
     ) -> Result<bool>;
 
+    /// About how many rows the table has. None if this node has no replica to ask.
+    fn rows_guess(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Option<u64>;
+
     /// Gathers the statistics of a table from the replicas on this node.
     fn refresh_statistics(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<()>;
 

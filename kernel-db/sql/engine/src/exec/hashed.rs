@@ -110,6 +110,10 @@ impl Cached {
         self.spent += LOOKUP_COST + steps;
     }
 
+    pub fn has_tried(&self) -> bool {
+        self.next_try > 0
+    }
+
     /// How many rows a try to hash may read, if one is due.
     pub fn due(&mut self) -> Option<u64> {
         (self.spent >= self.next_try.max(FIRST_TRY)).then(|| {

@@ -1,5 +1,7 @@
 //! FROM: steps extend the row one after another (nested loops; hashed or kept rows where the planner said so).
 
+mod large_joins;
+
 use std::ops::ControlFlow;
 use std::rc::Rc;
 
@@ -11,6 +13,7 @@ use crate::Value;
 use crate::explain::Operator;
 use crate::plan::{Each, Source, Step};
 use kernel_base::error::{Error, Result};
+use large_joins::{BATCHED_FROM_ROWS, Waiting};
 
 /// With more rows in a later step, the first table is scanned and not looked up by their keys.
 const JOINED_KEYS_MAX: usize = 10_000;
@@ -46,11 +49,16 @@ pub fn extend(
         outer,
         cached: vec![Cached::default(); kept],
         matches: vec![Vec::new(); kept],
+        arrivals: 0,
+        waiting: Vec::new(),
     };
     if walk.step(0, &mut row, ctx, sink)?.is_break() {
         return Ok(ControlFlow::Break(()));
     }
     for (i, step) in steps.iter().enumerate() {
+        if !walk.waiting.is_empty() && walk.join_waiting(i, ctx, sink)?.is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
         if step.kind.keeps_right() && walk.unmatched(i, step, &mut row, ctx, sink)?.is_break() {
             return Ok(ControlFlow::Break(()));
         }
@@ -72,9 +80,14 @@ struct Walk<'w> {
     cached: Vec<Cached>,
     /// For each right or full join, which of its kept rows have met a match.
     matches: Vec<Vec<bool>>,
+    /// The rows that have come to any step but the first.
+    arrivals: u64,
+    /// For each step, or empty.
+    waiting: Vec<Option<Waiting>>,
 }
 
 impl Walk<'_> {
+    #[inline]
     fn step(
         &mut self,
         i: usize,
@@ -82,9 +95,49 @@ impl Walk<'_> {
         ctx: &mut ExecCtx<'_>,
         sink: &mut RowSink<'_>,
     ) -> Result<ControlFlow<()>> {
-        let Some(step) = self.steps.get(i) else {
+        if i == self.steps.len() {
             return sink(ctx, row);
+        }
+        self.arrivals += u64::from(i > 0);
+        if self.arrivals == BATCHED_FROM_ROWS {
+            self.waiting = Waiting::of_steps(self.steps, ctx);
+        }
+        let Some(Some(waiting)) = self.waiting.get_mut(i) else {
+            return self.join(i, row, ctx, sink);
         };
+        if waiting.push(row) {
+            return self.join_waiting(i, ctx, sink);
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Joins the rows that wait for step `i`.
+    fn join_waiting(&mut self, i: usize, ctx: &mut ExecCtx<'_>, sink: &mut RowSink<'_>) -> Result<ControlFlow<()>> {
+        let Some(batch) = self.waiting[i].take() else {
+            return Ok(ControlFlow::Continue(()));
+        };
+        let is_hashed = self.cached.get(i).is_some_and(|cached| cached.rows.is_some());
+        if !is_hashed && !batch.rows.is_empty() {
+            batch.announce(&self.steps[i], self.outer, ctx)?;
+            self.waiting[i] = Some(Waiting::default());
+        }
+        for mut row in batch.rows {
+            if self.join(i, &mut row, ctx, sink)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Extends `row` by each matching row of step `i`, and goes on to the next step.
+    fn join(
+        &mut self,
+        i: usize,
+        row: &mut Vec<Value>,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut RowSink<'_>,
+    ) -> Result<ControlFlow<()>> {
+        let step = &self.steps[i];
         ctx.count(step, Operator::Step, 1, 0);
         ctx.check_trial()?;
         let mut matched = false;
@@ -239,9 +292,13 @@ impl Walk<'_> {
         }
         let outer = self.outer;
         if self.cache(i, ctx).rows.is_none() {
-            let Some(rows_max) = self.cache(i, ctx).due() else {
+            let is_first_try = !self.cache(i, ctx).has_tried();
+            let Some(mut rows_max) = self.cache(i, ctx).due() else {
                 return Ok(None);
             };
+            if is_first_try && large_joins::meets_whole_table(&self.steps[..=i], ctx)? {
+                rows_max = u64::MAX;
+            }
             let Some(loaded) = Hashed::load(step, Some(rows_max), outer, ctx)? else {
                 return Ok(None);
             };

@@ -186,6 +186,19 @@ impl Step {
         self.site.is_none() && matches!(self.each, Some(Each::Rows(_)))
     }
 
+    /// True if the step can run for one row of the steps before it.
+    pub fn is_lookup(&self) -> bool {
+        let is_hashed = self.hash.as_ref().is_some_and(|hash| hash.scan.is_none());
+        !self.keep && !is_hashed && !self.kind.keeps_right()
+    }
+
+    /// As [`Expr::has_effects`].
+    pub fn has_effects(&self) -> bool {
+        let mut found = matches!(&self.source, Source::Query(inner) if inner.has_effects());
+        self.expressions(&mut |expr| found |= expr.has_effects());
+        found
+    }
+
     /// True if the source and its access path read no other step and no outer row.
     pub fn is_independent(&self) -> bool {
         let reads = super::join::Reads::of_source(self);

@@ -101,21 +101,10 @@ fn rows_of_steps(query: &Query, steps: &[Step]) -> Query {
     }
 }
 
-/// True if the step can run for one row of the steps before it.
-fn is_lookup(step: &Step) -> bool {
-    let is_hashed = step.hash.as_ref().is_some_and(|hash| hash.scan.is_none());
-    !step.keep && !is_hashed && !step.kind.keeps_right()
-}
-
 /// The number of steps before the first with effects, if the others can run for one of their rows.
 fn steps_before_effects(steps: &[Step]) -> Option<usize> {
-    let has_effects = |step: &Step| {
-        let mut found = matches!(&step.source, Source::Query(inner) if inner.has_effects());
-        step.expressions(&mut |expr| found |= expr.has_effects());
-        found
-    };
-    let count = steps.iter().position(has_effects)?;
-    (count > 0 && steps[count..].iter().all(is_lookup)).then_some(count)
+    let count = steps.iter().position(Step::has_effects)?;
+    (count > 0 && steps[count..].iter().all(Step::is_lookup)).then_some(count)
 }
 
 /// The first step's subquery, if it has effects and the other steps can run for one of its rows.
@@ -124,7 +113,7 @@ fn leading_subquery(steps: &[Step]) -> Option<&Query> {
     let Source::Query(inner) = &first.source else {
         return None;
     };
-    (inner.has_effects() && later.iter().all(is_lookup)).then_some(inner)
+    (inner.has_effects() && later.iter().all(Step::is_lookup)).then_some(inner)
 }
 
 fn shape_of(query: &Query, span: Span) -> Shape {
