@@ -45,6 +45,30 @@ async fn what_is_read_may_be_larger_than_what_is_kept() {
     );
 }
 
+/// The transaction keeps each row that it has fetched from another node, but not its read buffer.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn rows_that_are_fetched_one_by_one_take_little_memory() {
+    let cluster = Cluster::steady(2, 2, 1, Durability::Memory);
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    query(&client, "CREATE TABLE t (k int4 PRIMARY KEY, v int4)").await;
+    query(&client, "INSERT INTO t SELECT generate_series(1, 4000), 0").await;
+    let observer = cluster.connect(1).await;
+    let used_bytes = async || {
+        let used = query(&observer, "SELECT max(used_bytes) FROM dbos.memory").await;
+        used.parse::<i64>().unwrap()
+    };
+    let before = used_bytes().await;
+    query(&client, "BEGIN").await;
+    let updates =
+        "DO $$ BEGIN FOR i IN 1..4000 LOOP UPDATE t SET v = 1 WHERE k = i; END LOOP; END $$";
+    query(&client, updates).await;
+    let grown = used_bytes().await - before;
+    assert!(grown < 32 << 20, "{grown}");
+    query(&client, "COMMIT").await;
+    assert_eq!(query(&client, "SELECT sum(v) FROM t").await, "4000");
+}
+
 /// Longer than an event loop allows: it reads a snapshot beside it, and the next one begins there.
 /// Either sees what was acknowledged before.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -93,6 +93,14 @@ async fn a_statement_beyond_its_memory_spills_or_is_refused() {
         "SELECT v FROM t ORDER BY v OFFSET 0",
         "SELECT a.k FROM t a JOIN t b USING (v)",
         "SELECT a.k FROM t a JOIN t b ON -a.k = -b.k",
+        "SELECT b.v FROM t a JOIN t b USING (k) WHERE a.v <= b.v",
+        "SELECT generate_series(1, count(DISTINCT v)) FROM t",
+        "SELECT unnest(a) FROM (SELECT array_agg(v) a FROM t GROUP BY k % 1000) g",
+        "SELECT max(v), min(v), count(*), sum(k), avg(k) FROM t GROUP BY -k HAVING max(v) = min(v)",
+        "SELECT DISTINCT v FROM t",
+        "SELECT v FROM t INTERSECT SELECT v FROM t",
+        "WITH RECURSIVE r AS (SELECT v FROM t UNION SELECT v FROM r) SELECT v FROM r",
+        "SELECT lag(v) OVER (ORDER BY k), max(v) OVER () FROM t",
     ] {
         assert_eq!(
             query(&ann, &format!("SELECT count(*) FROM ({spills}) s")).await,

@@ -269,7 +269,9 @@ fn trial(
         ctx.begin_trial(steps, u32::from(knows_sizes) * REMOTE_LOOKUP_STEPS);
         let ran = query::input_by_rows(query, frame, ctx, &mut |ctx, row| {
             if !kept.fits(ctx, row) {
-                return Err(Error::limit_exceeded("the rows of a trial do not fit into memory"));
+                return Err(Error::limit_exceeded(
+                    "the rows of a trial do not fit into memory",
+                ));
             }
             kept.add(ctx, row)?;
             rows.push(row.clone());

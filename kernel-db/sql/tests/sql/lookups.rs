@@ -351,7 +351,10 @@ fn lookups_in_other_partitions_are_batched() {
             "SELECT count(*) FROM job JOIN output ON output.job = owner",
             60,
         ),
-        ("SELECT count(*) FROM job a JOIN job b ON b.id = a.owner", 45),
+        (
+            "SELECT count(*) FROM job a JOIN job b ON b.id = a.owner",
+            45,
+        ),
         // A join from known partitions never scans.
         (
             "SELECT sum(size) FROM generate_series(1, 1000) n LEFT JOIN output ON job = n",

@@ -89,14 +89,40 @@ async fn queries_that_spill_agree_with_postgresql() {
         let without_table = format!("SELECT count(*) FROM ({wide} {clause}) t");
         assert_eq!(query(&client, &without_table).await, count);
     }
-    for bounded_by_memory in [
-        "SELECT count(*) FROM (SELECT DISTINCT pad FROM o) t",
-        "SELECT count(*) FROM (SELECT pad FROM o UNION SELECT region FROM c) t",
-        "SELECT max(l) FROM (SELECT lag(pad) OVER (ORDER BY a) l FROM o) t",
-        "SELECT max(m) FROM (SELECT max(pad) OVER (ORDER BY z) m FROM o) t",
-    ] {
-        assert_eq!(state(&client, bounded_by_memory).await, "54000");
+    let records = "SELECT count(*) FROM (SELECT (id, pad) FROM o ORDER BY 1 OFFSET 1) t";
+    assert_eq!(state(&client, records).await, "54000");
+
+    // The keys of a subquery, and the joined rows of MERGE.
+    let keys = "SELECT repeat(md5((g % 3000)::text), 16) FROM generate_series(1, 5000) g";
+    query(&client, "CREATE TABLE w (k text PRIMARY KEY, n int4)").await;
+    let merge = |source: &str| {
+        format!(
+            "MERGE INTO w USING ({source}) s (k) ON w.k = s.k \
+             WHEN MATCHED THEN UPDATE SET n = n + 1 WHEN NOT MATCHED THEN INSERT VALUES (s.k, 1)"
+        )
+    };
+    for _ in 0..2 {
+        query(&client, &merge(&format!("{keys} WHERE g <= 3000"))).await;
     }
+    assert_eq!(state(&client, &merge(keys)).await, "21000");
+    query(
+        &client,
+        &format!("UPDATE w SET n = n + 1 WHERE k IN ({keys})"),
+    )
+    .await;
+    assert_eq!(query(&client, "SELECT sum(n) FROM w").await, "9000");
+}
+
+/// Rows wait for their lookups on other nodes, also between outer joins.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn joins_with_batched_lookups_agree_with_postgresql() {
+    let (_cluster, client) = cluster(|_| {}).await;
+    query(&client, "SET dbos.batches = off").await;
+    let joins = "
+SELECT n, x.a, c.region, t.id FROM generate_series(9500, 10500) n LEFT JOIN o x ON x.id = n JOIN c ON c.id = x.cu LEFT JOIN typed t ON t.p = x.a
+SELECT n, x.a, c.id, y.s FROM generate_series(1, 700) n JOIN o x ON x.id = n RIGHT JOIN c ON c.id = x.a LEFT JOIN o y ON y.id = c.id
+SELECT x.id, y.a, z.s FROM o x JOIN o y ON y.id = x.a LEFT JOIN o z ON z.id = y.cu";
+    compare(&client, joins, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

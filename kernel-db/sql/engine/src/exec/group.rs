@@ -36,10 +36,19 @@ impl<'p> Groups<'p> {
         let first_number = (index as i64) << 32;
         let mut list = Vec::new();
         if !set.has_key.contains(&true) {
-            list.push(Group::new(first_number, vec![Value::Null; set.has_key.len()], calls));
+            list.push(Group::new(
+                first_number,
+                vec![Value::Null; set.has_key.len()],
+                calls,
+            ));
         }
         let indexes = HashMap::default();
-        Self { set, first_number, indexes, list }
+        Self {
+            set,
+            first_number,
+            indexes,
+            list,
+        }
     }
 
     /// The keys of the group's row: NULL for those that the set does not group by.
@@ -70,7 +79,9 @@ impl<'p> Groups<'p> {
             return Ok(None);
         }
         // The states of `min` and `max` hold values of the size of the row's.
-        overflow.kept.charge(Group::bytes(calls) as u64 + row_bytes(row));
+        overflow
+            .kept
+            .charge(Group::bytes(calls) as u64 + row_bytes(row));
         self.indexes
             .insert(GroupKey::from(&bytes[..]), self.list.len());
         let own = Self::own(self.set, keys).cloned().collect();
@@ -140,7 +151,9 @@ pub fn rows(
         }
     }
     drop(spilled);
-    overflow.map_or(Ok(()), |rows| sorted_groups(rows, grouping, frame, ctx, emit))
+    overflow.map_or(Ok(()), |rows| {
+        sorted_groups(rows, grouping, frame, ctx, emit)
+    })
 }
 
 /// Reads all rows.
@@ -195,7 +208,11 @@ fn collect<'p>(
         }
         Input::Rows(produce) => produce(ctx, &mut add)?,
     }
-    Ok(Collected { sets, inputs, overflow })
+    Ok(Collected {
+        sets,
+        inputs,
+        overflow,
+    })
 }
 
 /// Aggregates the rows of `Collected::overflow`, one group at a time.

@@ -5,9 +5,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
+use super::spill::RowList;
 use super::statement::StatementState;
 use super::truth::truth;
-use super::spill::RowList;
 use super::{ExecCtx, Frame};
 use crate::catalog::denied;
 use crate::plan::{Expr, PolicyCheck, RowRules};

@@ -112,7 +112,9 @@ fn distinct_rows(
         }
         sink(ctx, row)
     };
-    let mut distinct = query.distinct.then(|| Box::new(Distinct::new("DISTINCT", &[])));
+    let mut distinct = query
+        .distinct
+        .then(|| Box::new(Distinct::new("DISTINCT", &[])));
     let mut add = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
         ctx.count(query, Operator::Body, 0, 1);
         match &mut distinct {

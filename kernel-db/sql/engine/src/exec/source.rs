@@ -223,7 +223,9 @@ fn each_value(each: &Each, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<V
             return Err(Error::internal("keys without a source"));
         }
     };
-    Ok(distinct(array::items(&list).map_or_else(Vec::new, |items| items.to_vec())))
+    Ok(distinct(
+        array::items(&list).map_or_else(Vec::new, |items| items.to_vec()),
+    ))
 }
 
 /// In order, without duplicates and without NULL.

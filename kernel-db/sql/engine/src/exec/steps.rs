@@ -112,11 +112,19 @@ impl Walk<'_> {
     }
 
     /// Joins the rows that wait for step `i`.
-    fn join_waiting(&mut self, i: usize, ctx: &mut ExecCtx<'_>, sink: &mut RowSink<'_>) -> Result<ControlFlow<()>> {
+    fn join_waiting(
+        &mut self,
+        i: usize,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut RowSink<'_>,
+    ) -> Result<ControlFlow<()>> {
         let Some(batch) = self.waiting[i].take() else {
             return Ok(ControlFlow::Continue(()));
         };
-        let is_hashed = self.cached.get(i).is_some_and(|cached| cached.rows.is_some());
+        let is_hashed = self
+            .cached
+            .get(i)
+            .is_some_and(|cached| cached.rows.is_some());
         if !is_hashed && !batch.rows.is_empty() {
             batch.announce(&self.steps[i], self.outer, ctx)?;
             self.waiting[i] = Some(Waiting::default());

@@ -8,14 +8,14 @@ use std::cmp::Ordering;
 
 use foldhash::HashSet;
 
+use crate::Value;
+use crate::aggregate::State;
+use crate::compare::GroupKey;
 use crate::exec::eval::{eval, eval_all};
 use crate::exec::query::compare_key;
 use crate::exec::spill::{Overflow, SortedRows, put_key, put_sort_key};
 use crate::exec::truth::truth;
 use crate::exec::{ExecCtx, Frame, cost};
-use crate::Value;
-use crate::aggregate::State;
-use crate::compare::GroupKey;
 use crate::plan::AggregateCall;
 use kernel_base::error::Result;
 
@@ -42,7 +42,11 @@ impl Group {
             ordered: Vec::new(),
         };
         let calls = calls.iter().map(start).collect();
-        Self { number, keys, calls }
+        Self {
+            number,
+            keys,
+            calls,
+        }
     }
 
     /// The memory of a group beside its values.
@@ -70,7 +74,10 @@ impl Group {
                 continue;
             }
             let distinct = call.distinct.then(|| GroupKey::new(&row));
-            if distinct.as_ref().is_some_and(|key| of_call.seen.contains(key)) {
+            if distinct
+                .as_ref()
+                .is_some_and(|key| of_call.seen.contains(key))
+            {
                 continue;
             }
             row.reserve_exact(call.order.len());
@@ -111,7 +118,8 @@ impl Group {
             if let Some(spilled) = spilled {
                 write_prefix(&mut prefix, self.number, index);
                 while spilled.key.starts_with(&prefix) {
-                    let is_earlier = |input: &Vec<Value>| by_order(call, input, &spilled.row).is_le();
+                    let is_earlier =
+                        |input: &Vec<Value>| by_order(call, input, &spilled.row).is_le();
                     while let Some(input) = in_memory.next_if(is_earlier) {
                         update(&input)?;
                     }
@@ -157,7 +165,12 @@ impl Default for Inputs {
 
 impl Inputs {
     /// `self.key` must hold the prefix.
-    fn spill(&mut self, call: &AggregateCall, input: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    fn spill(
+        &mut self,
+        call: &AggregateCall,
+        input: &[Value],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
         let (keys, args) = input.split_at(call.order.len());
         for (value, (_, desc, nulls_first)) in keys.iter().zip(&call.order) {
             put_sort_key(&mut self.key, value, *desc, *nulls_first);

@@ -4,11 +4,11 @@ use std::borrow::Borrow;
 
 use foldhash::HashMap;
 
+use crate::Value;
+use crate::compare::GroupKey;
 use crate::exec::query::{self, Sink};
 use crate::exec::spill::{Distinct, Overflow, SortedRows};
 use crate::exec::{ExecCtx, Frame};
-use crate::Value;
-use crate::compare::GroupKey;
 use crate::plan::{Query, SetKind};
 use kernel_base::error::Result;
 
@@ -93,7 +93,12 @@ impl Matcher {
     }
 
     /// The right rows have no values, and come first among the rows of their key.
-    fn run_sorted(&self, mut sorted: SortedRows, ctx: &mut ExecCtx<'_>, sink: &mut Sink<'_>) -> Result<()> {
+    fn run_sorted(
+        &self,
+        mut sorted: SortedRows,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut Sink<'_>,
+    ) -> Result<()> {
         let mut row = Vec::new();
         let mut current_key: Vec<u8> = Vec::new();
         let mut count = 0;

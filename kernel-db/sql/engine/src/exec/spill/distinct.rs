@@ -38,7 +38,12 @@ impl<'q> Distinct<'q> {
     }
 
     /// Returns false if `sink` has stopped.
-    pub fn push(&mut self, mut row: Vec<Value>, ctx: &mut ExecCtx<'_>, sink: &mut Sink<'_>) -> Result<bool> {
+    pub fn push(
+        &mut self,
+        mut row: Vec<Value>,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut Sink<'_>,
+    ) -> Result<bool> {
         match self.places {
             [] => GroupKey::write(&mut self.key, &row),
             places => GroupKey::write(&mut self.key, places.iter().map(|place| &row[*place])),

@@ -160,7 +160,8 @@ impl PageFile {
         if self.open.len() + self.open_value_bytes >= PAGE_BYTES {
             self.file.append(&self.open)?;
             let start = self.starts.last().map_or(0, |(_, start)| *start);
-            self.starts.push((self.rows, start + self.open.len() as u64));
+            self.starts
+                .push((self.rows, start + self.open.len() as u64));
             self.open.clear();
             self.open_value_bytes = 0;
         }

@@ -41,7 +41,12 @@ impl Held {
 
     /// Replaces `payload` by that of `row`.
     #[inline]
-    pub fn encode(&mut self, payload: &mut Vec<u8>, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    pub fn encode(
+        &mut self,
+        payload: &mut Vec<u8>,
+        row: &[Value],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
         payload.clear();
         if row.iter().any(has_record) {
             self.kept.add(ctx, row)?;

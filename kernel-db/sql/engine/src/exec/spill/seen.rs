@@ -41,7 +41,9 @@ impl SeenRows {
             return Ok(false);
         }
         for table in &self.tables {
-            let found = table.each(Some(key.borrow()), ctx, &mut |_, _, _| Ok(ControlFlow::Break(())))?;
+            let found = table.each(Some(key.borrow()), ctx, &mut |_, _, _| {
+                Ok(ControlFlow::Break(()))
+            })?;
             if found.is_break() {
                 return Ok(false);
             }

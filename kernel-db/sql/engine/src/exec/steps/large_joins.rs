@@ -31,11 +31,15 @@ impl Waiting {
     pub fn of_steps(steps: &[Step], ctx: &ExecCtx<'_>) -> Vec<Option<Self>> {
         // The earlier steps run ahead, which nobody may notice.
         let is_noticed = |step: &Step| step.has_effects() || step.captured_table().is_some();
-        if !ctx.store.has(Property::Prefetches) || !reads_all(steps, ctx) || steps.iter().any(is_noticed) {
+        if !ctx.store.has(Property::Prefetches)
+            || !reads_all(steps, ctx)
+            || steps.iter().any(is_noticed)
+        {
             return Vec::new();
         }
         let waits = |(index, step): (usize, &Step)| {
-            let is_table = matches!(&step.source, Source::Table { access, .. } if !access.has_search());
+            let is_table =
+                matches!(&step.source, Source::Table { access, .. } if !access.has_search());
             (index > 0 && is_table && step.each.is_none() && step.is_lookup()).then(Self::default)
         };
         steps.iter().enumerate().map(waits).collect()
@@ -86,13 +90,20 @@ pub(super) fn meets_whole_table(steps: &[Step], ctx: &mut ExecCtx<'_>) -> Result
         return Ok(true);
     }
     let executor = batches()?;
-    let sizes = executor.rows_guess(table, ctx).zip(executor.rows_guess(scanned, ctx));
+    let sizes = executor
+        .rows_guess(table, ctx)
+        .zip(executor.rows_guess(scanned, ctx));
     Ok(sizes.is_some_and(|(rows, scanned)| rows < scanned * HASHED_SIZE_RATIO_MAX))
 }
 
 /// The step's table, if the step passes on all its rows.
 fn whole_table(step: &Step) -> Option<&Table> {
-    let Source::Table { table, access: Access::Range(range), .. } = &step.source else {
+    let Source::Table {
+        table,
+        access: Access::Range(range),
+        ..
+    } = &step.source
+    else {
         return None;
     };
     let mut is_whole = range.index.is_none() && step.each.is_none() && step.guard().is_none();

@@ -101,7 +101,12 @@ struct Arguments {
 }
 
 impl Arguments {
-    fn of(call: &WindowCall, rows: &RowList, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Self> {
+    fn of(
+        call: &WindowCall,
+        rows: &RowList,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Self> {
         let mut list = RowList::new(WHAT);
         let _ = rows.each(ctx, |ctx, row| {
             let frame = frame.with_row(row);
