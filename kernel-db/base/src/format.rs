@@ -44,6 +44,10 @@ pub enum Format {
     ColumnPrivileges,
     /// `IndexBuild::has_posix_groups`, and the entries of such an index.
     PosixGroups,
+    /// A write-only index in `Table::key_indexes`.
+    UnfinishedKeyIndexes,
+    /// `SnapshotScan::replaced_since`.
+    ReplacedKeys,
 }
 
 impl Format {
@@ -64,6 +68,8 @@ impl Format {
             Self::LogPositions => 16,
             Self::ColumnPrivileges => 16,
             Self::PosixGroups => 16,
+            Self::UnfinishedKeyIndexes => 16,
+            Self::ReplacedKeys => 16,
         }
     }
 

@@ -455,6 +455,11 @@ impl StateSnapshot for ReplaceableState {
         self.held().state.stored_bytes(table)
     }
 
+    fn ended_keys(&self, ts: u64, after: &[u8], limit: usize) -> Result<Vec<Bytes>> {
+        let held = self.held();
+        held.noted(held.state.ended_keys(ts, after, limit))
+    }
+
     fn ended_after(
         &self,
         ts: u64,

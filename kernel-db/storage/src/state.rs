@@ -54,8 +54,12 @@ pub struct Ended {
 impl Ended {
     /// Where a walk of [`StateSnapshot::ended_after`] after `ts` continues behind this version.
     pub fn cursor(&self, ts: u64) -> Bytes {
-        [&ts.to_be_bytes(), KEYS_END, &self.key].concat().into()
+        cursor_behind(ts, &self.key)
     }
+}
+
+pub(crate) fn cursor_behind(ts: u64, key: &[u8]) -> Bytes {
+    [&ts.to_be_bytes(), KEYS_END, key].concat().into()
 }
 
 /// The key of an [`Ended::cursor`]. None for the empty cursor, with which a walk starts.
@@ -371,6 +375,12 @@ pub trait StateSnapshot: Send + Sync {
     /// after `ts` only show the walk's progress, and have no value. 72000 as for `get_at`.
     fn ended_after(&self, ts: u64, cursor: &[u8], limit: usize, out: &mut Vec<Ended>)
     -> Result<()>;
+    /// As `ended_after`, from behind the key `after` on. It returns only the keys.
+    fn ended_keys(&self, ts: u64, after: &[u8], limit: usize) -> Result<Vec<Bytes>> {
+        let mut versions = Vec::new();
+        self.ended_after(ts, &cursor_behind(ts, after), limit, &mut versions)?;
+        Ok(versions.into_iter().map(|version| version.key).collect())
+    }
 }
 
 /// The result of [`StateStore::apply_in_memory`].

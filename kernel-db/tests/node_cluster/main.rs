@@ -21,6 +21,7 @@ mod drivers;
 mod event_loop;
 mod faults;
 mod healing;
+mod index_builds;
 mod large_reads;
 mod large_values;
 mod large_writes;

@@ -12,7 +12,7 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::schema::stored_version;
-use super::store::spawn_slice;
+use super::store::{replaced_keys, spawn_slice};
 use crate::NodeConfig;
 use crate::event_loop::EventLoop;
 use crate::protocol::{Advance, Page, RunSlice, SnapshotAt, SnapshotScan, answer, call};
@@ -238,6 +238,9 @@ pub fn failed(error: Error) -> LocalBoxFuture<'static, Result<answer::Body>> {
 
 /// Reads one page of a replica's store at a timestamp that its leader has promised.
 fn page(store: &State, scan: &SnapshotScan) -> Result<Page> {
+    if let Some(since) = scan.replaced_since {
+        return replaced_keys(store, scan, since);
+    }
     let mut page = Page::default();
     let reading = Reading::at(scan.ts, scan.accepts_heads);
     if scan.point {

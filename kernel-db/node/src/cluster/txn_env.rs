@@ -263,6 +263,7 @@ impl Cluster {
             limit: request.limit,
             applied: far.applied,
             accepts_heads: request.accepts_heads,
+            replaced_since: None,
         });
         let response = match far.node == self.config.node_id {
             true => self.replicas.answer(body).await?,

@@ -20,7 +20,6 @@ mod plans;
 mod reshape;
 mod short_read;
 mod snapshot;
-mod sorted_index;
 mod standing;
 mod submit;
 mod system_view;

@@ -19,7 +19,7 @@ use crate::peers::server::Calls;
 use crate::protocol::Scrub;
 use crate::protocol::call::Body;
 use crate::protocol::{Maintain, Transact, answer, maintain};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::topology::Topology;
 use kernel_replication::partition::Transaction;
 use kernel_replication::txn::messages::{OverlayRequest, Work};
@@ -135,17 +135,11 @@ impl Parts {
 
     fn maintain(&self, group: u32, work: maintain::Work) -> Response {
         let txn: Result<Arc<dyn Transaction>> = match work {
-            maintain::Work::Backfill(step) => {
-                let gateway = Rc::clone(&self.gateway);
-                let (schema, event_loop) =
-                    (Rc::clone(&self.schema), Rc::clone(&self.cluster.event_loop));
-                return async move {
-                    (schema.catch_up(step.schema_version, Instant::now() + CATCH_UP)).await?;
-                    let step = Arc::new(gateway.backfill_step(step)?);
-                    reply(event_loop.submit(group, step, None, None)).await
-                }
-                .boxed_local();
-            }
+            // The sender then runs the step itself.
+            maintain::Work::Backfill(_) => Err(Error::restart(
+                Restart::TooLong,
+                "a leader runs no step of an index build",
+            )),
             maintain::Work::Schema(bytes) => decode::<SchemaWork>(&bytes).map(|w| Arc::new(w) as _),
             maintain::Work::Purge(bytes) => decode::<PurgeWork>(&bytes).map(|w| Arc::new(w) as _),
             maintain::Work::RestoreRows(bytes) => Ok(Arc::new(Load(bytes))),

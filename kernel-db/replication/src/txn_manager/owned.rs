@@ -129,7 +129,13 @@ impl Rows for OwnedRows<'_> {
     }
 
     fn reads_snapshot_of(&self, table: u32) -> bool {
-        !self.owned.has_table(table) && self.rows.reads_snapshot_of(table)
+        let is_in_snapshot = match self.owned.claim(&table.to_be_bytes()) {
+            Claim::Shared => true,
+            // A statement's own snapshot is later than the lock, so it has the newest rows.
+            Claim::Locked => !self.rows.are_of_one_moment(),
+            Claim::New => false,
+        };
+        is_in_snapshot && self.rows.reads_snapshot_of(table)
     }
 
     fn scans(&mut self) -> Option<&mut dyn Pushdown> {

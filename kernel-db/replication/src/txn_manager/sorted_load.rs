@@ -1,62 +1,68 @@
-//! Adds sorted keys to a table, on the condition that the table has not changed since a snapshot.
+//! Adds sorted keys to one partition, under a lock on their range.
 //!
-//! An index build derives the keys from that snapshot. Each load is a staged commit of its own,
-//! which locks the table only for as long as it takes. It waits for no lock on rows.
+//! An index build takes the lock, finds out which keys to add, and commits them as staged chunks.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures::future::LocalBoxFuture;
 
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 use kernel_base::transaction::RowLock;
 
 use super::fetch::lock_request;
-use super::large::table_range;
+use super::holds::Holds;
 use super::{Bounds, TxnManager};
 use crate::partition::chunk_codec::EncodedChunk;
-use crate::txn::messages::{Lock, LockMode, Part, Requester, WaitPolicy};
+use crate::txn::messages::{Lock, LockMode, Part, Requester, Span, WaitPolicy, user_table_of};
 
-pub struct SortedLoad<'a> {
-    pub table: u32,
-    /// The timestamp of the snapshot, or of the previous load.
-    pub since: u64,
-    /// The schema version in which the load is valid. A newer one gives DB001.
-    pub schema_version: u64,
-    /// None of their keys exists.
-    pub chunks: &'a [EncodedChunk],
+/// Dropping it releases the lock.
+pub struct SortedLoad {
+    manager: Rc<TxnManager>,
+    holds: Holds,
 }
 
-impl SortedLoad<'_> {
-    /// Returns the commit timestamp. 40001 if the table has changed, and 55P03 if it is in use.
-    pub fn commit<'a>(
-        self,
+impl SortedLoad {
+    /// Locks a range of one table, and keeps out that table's schema changes. A snapshot that is
+    /// taken afterwards has all earlier writes to the range.
+    pub fn lock<'a>(
         manager: &'a Rc<TxnManager>,
+        group: u32,
+        range: Span,
         bounds: &'a Bounds,
-    ) -> LocalBoxFuture<'a, Result<u64>>
-    where
-        Self: 'a,
-    {
+    ) -> LocalBoxFuture<'a, Result<Self>> {
         Box::pin(async move {
             let holds = manager.open(Requester::default());
             let mode = LockMode::Update;
-            let wait = WaitPolicy::NoWait;
-            for group in 1..=manager.partitions() {
-                let request = Lock {
-                    ranges: vec![table_range(self.table)],
-                    tables: holds.unlocked_tables(std::iter::once(self.table)),
-                    since: Some(self.since),
-                    ..lock_request(&holds, RowLock { mode, wait })
-                };
-                manager
-                    .within(bounds, manager.lock(&holds, group, request, bounds))
-                    .await?;
-            }
-            if holds.schema_version.get() > self.schema_version {
-                return Err(Error::retry(
-                    sqlstate::SCHEMA_CHANGED,
-                    "schema changed during a load",
-                ));
+            let wait = WaitPolicy::Wait;
+            let request = Lock {
+                tables: holds.unlocked_tables(user_table_of(&range.from).into_iter()),
+                // The leader forgets its cache of the whole table after a run.
+                ranges: Vec::from_iter(user_table_of(&range.from).map(super::large::table_range)),
+                ..lock_request(&holds, RowLock { mode, wait })
+            };
+            manager
+                .within(bounds, manager.lock(&holds, group, request, bounds))
+                .await?;
+            // The leader confirms a lock only when its last holder has committed.
+            manager.within(bounds, manager.still_locked(&holds)).await?;
+            let manager = Rc::clone(manager);
+            Ok(Self { manager, holds })
+        })
+    }
+
+    /// The partition's schema version when it granted the lock.
+    pub fn schema_version(&self) -> u64 {
+        self.holds.schema_version.get()
+    }
+
+    /// The keys of the chunks must be in the locked range, and none may exist. 40001 if the lock
+    /// was lost.
+    pub fn commit(self, chunks: Vec<EncodedChunk>) -> LocalBoxFuture<'static, Result<()>> {
+        Box::pin(async move {
+            let Self { manager, holds } = self;
+            if chunks.is_empty() {
+                return manager.still_locked(&holds).await;
             }
             let txn = holds.id;
             let mut parts = BTreeMap::new();
@@ -66,10 +72,9 @@ impl SortedLoad<'_> {
                     ..Part::default()
                 })
             });
-            manager
-                .commit_large(&holds, self.chunks.iter().cloned().map(Ok), parts, None)
-                .await?
-                .timestamp()
+            let chunks = chunks.into_iter().map(Ok);
+            let ended = manager.commit_large(&holds, chunks, parts, None).await?;
+            ended.timestamp().map(drop)
         })
     }
 }

@@ -51,7 +51,7 @@ pub fn end_backfill(
 /// A copy of the table, unless the backfill of its index has ended. Two nodes may fill one index.
 fn table_being_filled(catalog: &Catalog, table: u32, index: u16) -> Option<Table> {
     let table = catalog.table_by_id(table)?;
-    let mut indexes = table.indexes.iter();
+    let mut indexes = table.all_indexes();
     let is_unfinished = indexes.any(|i| i.id == index && i.state == IndexState::WriteOnly);
     is_unfinished.then(|| Table::clone(table))
 }
@@ -60,6 +60,7 @@ fn table_being_filled(catalog: &Catalog, table: u32, index: u16) -> Option<Table
 fn index_failed(change: &mut Change<'_>, table: u32, index: u16) {
     if let Some(mut changed) = table_being_filled(&change.catalog, table, index) {
         changed.indexes.retain(|i| i.id != index);
+        changed.key_indexes.retain(|i| i.id != index);
         change.catalog.put(changed);
         change.drop_storage(table, Some(index));
     }

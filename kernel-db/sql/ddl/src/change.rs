@@ -9,8 +9,8 @@ use super::access::{audit_access, date_rights};
 use super::backfill_end::index_ready;
 use super::namespace::{follow_changes, report_temporary_schema};
 use super::tables::{
-    check_no_personal_source, check_personal_tables, note_former_columns, note_schema_changes,
-    time_captures,
+    Target, build_index, check_no_personal_source, check_personal_tables, note_former_columns,
+    note_schema_changes, time_captures,
 };
 use kernel_base::error::{Error, Result};
 use kernel_base::format::Format;
@@ -22,12 +22,9 @@ use kernel_sql_engine::catalog::{
 use kernel_sql_engine::exec::{self, Done, ExecCtx, NoStore, Notice, SystemTables, TxnState};
 use kernel_sql_engine::extensions::DdlPlan;
 use kernel_sql_engine::prepare::{self, ParamScope, Prepared};
-use kernel_sql_engine::schema::{Lock, Mode, PENDING, SchemaAccess, Uncommitted};
-use kernel_sql_engine::transaction::Backfill;
+use kernel_sql_engine::schema::{KeyIndexBuild, Lock, Mode, PENDING, SchemaAccess, Uncommitted};
 use kernel_sql_types::Value;
 
-/// Rows that one step of filling an index inside a transaction holds in memory.
-const BACKFILL_ROWS: usize = 2000;
 /// A transaction may commit this long after its TRUNCATE ran without shortening the history.
 const COMMIT_DELAY_US: i64 = 60_000_000;
 
@@ -175,6 +172,10 @@ impl Change<'_> {
     /// True if the statement is the whole transaction.
     pub fn is_alone(&self) -> bool {
         self.access.is_alone && self.depth == 0
+    }
+
+    pub(super) fn key_index_build(&self) -> KeyIndexBuild {
+        self.access.key_index_build
     }
 
     /// 25001 unless the statement, named `what`, is the whole transaction.
@@ -433,17 +434,7 @@ impl Change<'_> {
         let is_new = |id| old.is_none_or(|old| old.indexes.iter().all(|index| index.id != id));
         let indexes = table.indexes.iter();
         for index in indexes.filter(|i| i.state == IndexState::WriteOnly && is_new(i.id)) {
-            self.lock_table(&table)?;
-            let mut step = Backfill {
-                catalog: self.shared(),
-                table: table.id,
-                index: index.id,
-                after: None,
-                max_rows: BACKFILL_ROWS,
-            };
-            while let Some(next) = exec::backfill(&step, self.store, self.env)? {
-                step.after = Some(next);
-            }
+            build_index(self, Target::existing(oid), index)?;
             index_ready(self, table.id, index.id);
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! SQL work as transactions of one partition: statements, and steps of an index backfill.
+//! SQL work as transactions of one partition.
 //!
 //! Each reads the partition's version row. If a later schema change may concern what the work was
 //! planned against, it ends with `DB001` and changes nothing. The gateway then plans it again.
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
-use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
+use super::catalog::{Catalog, Key, META_TABLE_ID};
 use super::exec::StatementResult;
 use super::fingerprint::RequestHash;
 use super::run::{BoundPlan, Run};
@@ -224,64 +224,4 @@ pub(crate) fn after_notices(notices: &[Notice], error: Error) -> Error {
     let all = notices.iter().filter(is_lasting).chain(error.notices());
     let all = all.cloned().collect();
     error.said(all)
-}
-
-/// Fills an index from at most `max_rows` rows after the row key `after`. Its reply decodes with [`Backfill::decode`].
-#[derive(Clone, Debug)]
-pub struct Backfill {
-    pub catalog: Arc<Catalog>,
-    pub table: u32,
-    pub index: u16,
-    pub after: Option<Bytes>,
-    pub max_rows: usize,
-}
-
-impl Backfill {
-    /// A step over the table with the storage id `table`, in whatever database that is.
-    pub fn new(
-        catalog: &Arc<Catalog>,
-        table: u32,
-        index: u16,
-        after: Option<Bytes>,
-        max_rows: usize,
-    ) -> Self {
-        let schema = (catalog.table_by_id(table)).and_then(|t| catalog.object(t.meta.parent));
-        let mut scope = NameScope::default();
-        scope.database = schema.map_or(scope.database, |schema| schema.meta().parent);
-        Self {
-            catalog: catalog.scoped(&Arc::new(scope)),
-            table,
-            index,
-            after,
-            max_rows,
-        }
-    }
-
-    /// Entries are in other partitions than their rows.
-    pub fn is_global(&self) -> bool {
-        let table = self.catalog.table_by_id(self.table);
-        table.is_some_and(|table| {
-            let mut indexes = table.indexes.iter();
-            indexes.any(|i| i.id == self.index && table.is_global(i))
-        })
-    }
-
-    /// Where to go on (`after` of the next step), none when the index is complete in this partition.
-    pub fn decode(reply: &Bytes) -> Option<Bytes> {
-        (!reply.is_empty()).then(|| reply.clone())
-    }
-}
-
-impl Transaction for Backfill {
-    fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
-        let table = self.catalog.table_by_id(self.table);
-        let object = table.map(|table| Key::object(table.meta.oid));
-        check_version(store, self.catalog.version, |key| Some(key) == object)?;
-        let next = super::exec::backfill(self, store, env)?;
-        Ok(next.unwrap_or_default())
-    }
-
-    fn label(&self) -> &str {
-        "fill index"
-    }
 }

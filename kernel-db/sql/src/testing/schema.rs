@@ -9,15 +9,16 @@ use super::Database;
 use crate::Value;
 use crate::catalog::Catalog;
 use crate::cluster::SinglePartition;
-use crate::exec::{StatementResult, before_commit};
+use crate::exec::backfill::Backfill;
+use crate::exec::{StatementResult, before_commit, rebuild};
 use crate::prepare::Prepared;
 use crate::run::{Input, Progress, Run};
 use crate::schema::{
     Garbage, Refresh, SchemaAccess, SchemaWork, Uncommitted, commit_rows, decode, end_backfill,
 };
-use crate::transaction::{Backfill, schema_version_key};
+use crate::transaction::schema_version_key;
 use kernel_base::Result;
-use kernel_base::transaction::{RowWrite, Store, Transaction};
+use kernel_base::transaction::{Budget, RowWrite, Store, Transaction};
 
 impl Database {
     pub fn in_system_group(&mut self, work: &SchemaWork) -> Result<Bytes> {
@@ -103,16 +104,14 @@ impl Database {
         self.in_system_group(&SchemaWork::Forget(due)).map(drop)
     }
 
-    /// Fills all unfinished indexes in small steps. An index that cannot be filled is removed.
+    /// Fills all unfinished indexes. An index that cannot be filled is removed.
     pub fn fill_indexes(&mut self) -> Result<()> {
         for (table, index) in self.catalog.unfinished_indexes() {
-            let mut step = Backfill::new(&self.catalog, table.id, index, None, 3);
-            let filled = loop {
-                match self.transact(&step).map(|reply| Backfill::decode(&reply)) {
-                    Ok(Some(next)) => step.after = Some(next),
-                    end => break end,
-                }
-            };
+            let mut env = self.env();
+            // A node builds them on a thread.
+            env.budget = Budget::new(u64::MAX);
+            let backfill = Backfill::new(&self.catalog, table.id, index);
+            let filled = backfill.run(&mut self.rows, &mut env, rebuild::build_index);
             let end = end_backfill(&self.catalog, table.id, index, filled.is_err())?;
             self.run_dynamic(&end, &[])?;
             filled?;

@@ -2,13 +2,9 @@
 
 mod rows;
 
-use std::sync::Arc;
-
 use kernel_base::Error;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::prepare::Route;
-use kernel_sql::schema::end_backfill;
-use kernel_sql::transaction::Backfill;
 
 use crate::database::Database;
 
@@ -30,7 +26,7 @@ fn the_catalogue_survives_its_bytes() {
 }
 
 #[test]
-fn an_index_is_written_before_it_is_read_and_filled_in_steps() {
+fn an_index_is_written_before_it_is_read() {
     let mut db = Database::with(
         "CREATE TABLE t (p int, id int, v int, PRIMARY KEY (p, id));
          INSERT INTO t SELECT 1, n, n % 5 FROM generate_series(1, 20) n",
@@ -41,36 +37,10 @@ fn an_index_is_written_before_it_is_read_and_filled_in_steps() {
             .contains("using i"),
         "read before it is filled"
     );
-    let table = db.catalog.table(None, "t").unwrap().id;
-    let mut after = None;
-    let mut steps = 0;
-    loop {
-        // Writes between the steps keep the index too.
-        db.run(&format!("INSERT INTO t VALUES (1, {}, 3)", 100 + steps))
-            .unwrap();
-        db.run(&format!(
-            "UPDATE t SET v = v + 1 WHERE p = 1 AND id = {}",
-            20 - steps
-        ))
-        .unwrap();
-        db.run(&format!("DELETE FROM t WHERE p = 1 AND id = {}", steps + 1))
-            .unwrap();
-        let fill = Backfill {
-            catalog: Arc::clone(&db.catalog),
-            table,
-            index: 1,
-            after,
-            max_rows: 4,
-        };
-        after = Backfill::decode(&db.transact(&fill).unwrap());
-        steps += 1;
-        if after.is_none() {
-            break;
-        }
-    }
-    assert!(steps > 3);
-    let end = end_backfill(&db.catalog, table, 1, false).unwrap();
-    db.run_dynamic(&end, &[]).unwrap();
+    let stored = db.rows.rows.len();
+    db.run("INSERT INTO t VALUES (1, 100, 3)").unwrap();
+    assert_eq!(db.rows.rows.len(), stored + 2);
+    db.fill_indexes().unwrap();
     assert!(
         db.explain("SELECT 1 FROM t WHERE v = 3")
             .contains("using i")
@@ -83,25 +53,6 @@ fn an_index_is_written_before_it_is_read_and_filled_in_steps() {
             "v = {v}"
         );
     }
-}
-
-#[test]
-fn one_step_of_filling_an_index_reads_few_large_rows() {
-    let mut db = Database::with(
-        "CREATE TABLE t (p int, id int, v text, PRIMARY KEY (p, id)); INSERT INTO t VALUES (1, 1, 'small');
-         INSERT INTO t SELECT 1, n, repeat('x', 1000000) FROM generate_series(2, 40) n",
-    );
-    begin_index(&mut db, "CREATE INDEX i ON t (id)");
-    db.rows.scanned = 0;
-    let fill = Backfill {
-        catalog: Arc::clone(&db.catalog),
-        table: db.catalog.table(None, "t").unwrap().id,
-        index: 1,
-        after: None,
-        max_rows: 500,
-    };
-    assert!(Backfill::decode(&db.transact(&fill).unwrap()).is_some());
-    assert!(db.rows.scanned < 20, "{} rows", db.rows.scanned);
 }
 
 #[test]

@@ -407,6 +407,12 @@ impl StateSnapshot for RocksState {
         self.table_bytes(&[table]).into_iter().sum()
     }
 
+    /// It loads no large value.
+    fn ended_keys(&self, ts: u64, after: &[u8], limit: usize) -> Result<Vec<Bytes>> {
+        let versions = self.read_ended(ts, &crate::state::cursor_behind(ts, after), limit)?;
+        Ok(versions.into_iter().map(|version| version.key).collect())
+    }
+
     fn ended_after(
         &self,
         ts: u64,

@@ -23,7 +23,7 @@ const ABANDONED_POLLS: u32 = 5;
 const SEEN_GARBAGE_WAITS_US: u64 = 3_600_000_000;
 
 impl Schema {
-    /// Runs until the node stops. `build_index` finishes an abandoned index.
+    /// Runs until the node stops. `build_index` finishes or removes an abandoned index.
     pub async fn maintain(
         self: Rc<Self>,
         build_index: impl AsyncFn(u32, u16, Instant) -> Result<()>,

@@ -13,6 +13,7 @@ mod partition;
 mod present;
 mod pushdown;
 mod refused;
+mod replaced;
 mod scan_pool;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -42,6 +43,7 @@ use kernel_storage::Reading;
 use merge::Merge;
 use partition::OnePartition;
 pub(super) use pushdown::spawn_slice;
+pub(super) use replaced::replaced_keys;
 
 /// The bytes that are read ahead, for one partition's range or of prefetched pages.
 const READ_AHEAD_BYTES: usize = 4 << 20;
@@ -148,6 +150,11 @@ impl ClusterStore {
     pub fn with_scratch(mut self, scratch: Scratch) -> Self {
         self.scratch = Some(scratch);
         self
+    }
+
+    /// From now on reads only the replicas that have promised the snapshot.
+    pub fn avoid_followers(&mut self) {
+        self.followers.clear();
     }
 
     /// For a time before a repartitioning.
@@ -266,6 +273,7 @@ impl ClusterStore {
                 point: false,
                 accepts_heads: self.accepts_heads,
                 applied: far.applied,
+                replaced_since: None,
             };
             let page = self.fetch(far.node, ask)?;
             if page.keys.len() != page.values.len() || page.keys.len() > left {

@@ -12,26 +12,18 @@ use kernel_base::transaction::{Lease, StoreMode, Transaction};
 use kernel_host::resources::statement::charged;
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn_manager::{Body, Respond};
-use kernel_sql::Value;
-use kernel_sql::exec::{self, StatementResult};
+use kernel_sql::exec::StatementResult;
 use kernel_sql::run::Run;
-use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction};
+use kernel_sql::transaction::{Outcomes, SqlTransaction};
 
 pub(super) fn defaults_to_read_committed(context: Option<&Context>) -> bool {
     let default = context.and_then(|context| context.setting("default_transaction_isolation"));
     default.is_some_and(|level| level.starts_with("read "))
 }
 
-/// What a transaction does.
-pub(super) enum Program {
-    Statements(Arc<SqlTransaction>),
-    /// Its outcome has a row if there is more to do: where to go on.
-    Backfill(Backfill),
-}
-
-/// A program and its surroundings: the same in every run.
+/// Statements and their surroundings: the same in every run.
 pub(super) struct SqlBody {
-    pub program: Program,
+    pub work: Arc<SqlTransaction>,
     pub env: TxnEnv,
     /// One that the job may read.
     pub partition: u32,
@@ -43,27 +35,19 @@ impl Body for SqlBody {
     type Output = Vec<StatementResult>;
 
     fn writes(&self) -> bool {
-        match &self.program {
-            Program::Statements(work) => work.statements.iter().any(|(plan, _)| plan.writes()),
-            Program::Backfill(_) => true,
-        }
+        self.work.statements.iter().any(|(plan, _)| plan.writes())
     }
 
     fn pushes_down(&self) -> bool {
-        matches!(self.program, Program::Statements(_))
+        true
     }
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<StatementResult>> {
         let mut env = self.env.clone();
         // The gateway grants no lease. It only learns which leases to pass.
         env.lease = Some(Lease::default());
-        let (catalog, is_large) = match &self.program {
-            Program::Statements(work) => (
-                work.catalog.as_deref(),
-                work.statements.iter().any(|(plan, _)| plan.is_large),
-            ),
-            Program::Backfill(_) => (None, false),
-        };
+        let catalog = self.work.catalog.as_deref();
+        let is_large = self.work.statements.iter().any(|(plan, _)| plan.is_large);
         let result = charged(
             catalog,
             self.env.context.as_deref(),
@@ -90,17 +74,7 @@ impl Body for SqlBody {
 
 impl SqlBody {
     fn run_program(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Vec<StatementResult>> {
-        let work = match &self.program {
-            Program::Statements(work) => work,
-            Program::Backfill(step) => {
-                let next = exec::backfill(step, store, env)?;
-                let rows = next.into_iter().map(|next| vec![Value::Bytea(next)]);
-                return Ok(vec![StatementResult {
-                    rows: rows.collect(),
-                    ..StatementResult::default()
-                }]);
-            }
-        };
+        let work = &self.work;
         let Some((first, _)) = work.statements.first() else {
             return Ok(Vec::new());
         };
@@ -122,18 +96,12 @@ impl Respond for SqlBody {
     }
 
     fn fingerprint(&self) -> Option<Fingerprint> {
-        match &self.program {
-            Program::Statements(work) => work.fingerprint(),
-            Program::Backfill(_) => None,
-        }
+        self.work.fingerprint()
     }
 
     /// In PostgreSQL, each further statement and each function would take a snapshot of its own.
     fn is_read_committed(&self) -> bool {
-        let Program::Statements(work) = &self.program else {
-            return false;
-        };
-        matches!(&work.statements[..], [(plan, _)] if plan.is_plain_write)
+        matches!(&self.work.statements[..], [(plan, _)] if plan.is_plain_write)
             && defaults_to_read_committed(self.env.context.as_deref())
     }
 

@@ -12,6 +12,7 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::super::Gateway;
+use super::super::backfill::IndexId;
 use super::super::plans::CachedPlan;
 use super::super::submit::Txn;
 use super::body::defaults_to_read_committed;
@@ -29,6 +30,7 @@ use kernel_sql::Value;
 use kernel_sql::catalog::IndexState;
 use kernel_sql::exec;
 use kernel_sql::prepare::Prepared;
+use kernel_sql::schema::KeyIndexBuild;
 use kernel_sql::transaction::Outcomes;
 
 /// Longest pause before another attempt.
@@ -127,9 +129,24 @@ impl Gateway {
             {
                 return self.repeated(&stored);
             }
+            let build = if self.schema.of_branch.is_none() {
+                KeyIndexBuild::Online
+            } else {
+                KeyIndexBuild::Locked
+            };
+            self.repeat_dynamic(dynamic, build).await
+        })
+    }
+
+    fn repeat_dynamic<'a>(
+        &'a self,
+        dynamic: &'a Dynamic,
+        build: KeyIndexBuild,
+    ) -> LocalBoxFuture<'a, Result<Vec<Outcome>>> {
+        Box::pin(async move {
             let mut pause_us = 500;
             loop {
-                match self.attempt_dynamic(dynamic).await {
+                match self.attempt_dynamic(dynamic, build).await {
                     Err(error) if may_pass(&error) && !dynamic.is_over() => {}
                     result => return result,
                 }
@@ -139,9 +156,14 @@ impl Gateway {
         })
     }
 
-    async fn attempt_dynamic(&self, dynamic: &Dynamic) -> Result<Vec<Outcome>> {
+    async fn attempt_dynamic(
+        &self,
+        dynamic: &Dynamic,
+        build: KeyIndexBuild,
+    ) -> Result<Vec<Outcome>> {
         let mut open = self.open_txn(dynamic.context.clone(), dynamic.home);
         open.access.is_alone = dynamic.statements.len() == 1;
+        open.access.key_index_build = build;
         let done = match self.run_all(&mut open, dynamic).await {
             Ok(done) => done,
             Err(error) => {
@@ -149,6 +171,10 @@ impl Gateway {
                 return self.refuse_dynamic(dynamic, error).await;
             }
         };
+        if let Some(index) = self.begun_key_index(&mut open) {
+            self.commit_open(open, None, &dynamic.bounds).await?;
+            return Box::pin(self.add_foreign_key(dynamic, index)).await;
+        }
         let record = dynamic.request.map(|request| Recorded {
             request,
             home: dynamic.home,
@@ -175,11 +201,47 @@ impl Gateway {
         if let Ended::Repeated(stored) = ended? {
             return self.repeated(&stored);
         }
-        for (table, index) in indexes {
-            let built = self.build_index(table, index, dynamic.bounds.end().into());
+        for index in indexes {
+            let built = Box::pin(self.build_index(index, &dynamic.bounds));
             built.await.map_err(not_built)?;
         }
         Ok(done)
+    }
+
+    /// The hidden index that an ADD FOREIGN KEY has added in place of its constraint.
+    fn begun_key_index(&self, open: &mut OpenTxn) -> Option<IndexId> {
+        open.state.schema.as_ref()?;
+        let committed = self.schema.catalog();
+        let catalog = open.catalog(&committed);
+        open.looked_up.iter().find_map(|oid| {
+            let table = catalog.table_by_oid(*oid)?;
+            let first_new = committed.table_by_id(table.id)?.next_index_id;
+            let index = table.key_indexes.last()?;
+            (index.id >= first_new && index.state == IndexState::WriteOnly).then_some(IndexId {
+                table: table.id,
+                index: index.id,
+            })
+        })
+    }
+
+    /// Fills the hidden index, and runs the statement again.
+    async fn add_foreign_key(&self, dynamic: &Dynamic, id: IndexId) -> Result<Vec<Outcome>> {
+        let _claim = self.claim_index(id).await;
+        let IndexId { table, index } = id;
+        let added = match self.fill_index(id, &dynamic.bounds).await {
+            Ok(()) => {
+                let build = KeyIndexBuild::Filled { table, index };
+                self.repeat_dynamic(dynamic, build).await
+            }
+            // Another schema change of the table has removed it.
+            Err(error) if error.sqlstate() == sqlstate::UNDEFINED_OBJECT => {
+                self.repeat_dynamic(dynamic, KeyIndexBuild::Locked).await
+            }
+            Err(error) => Err(error),
+        };
+        // If this fails, the system group's leader removes the index later.
+        let _ = self.remove_unfinished(id).await;
+        added
     }
 
     async fn run_all(
@@ -214,7 +276,7 @@ impl Gateway {
 
     /// The indexes that a CREATE INDEX has to build: its own, or with IF NOT EXISTS those that
     /// another statement has left unfinished on the table.
-    fn unfinished_indexes(&self, open: &mut OpenTxn) -> Vec<(u32, u16)> {
+    fn unfinished_indexes(&self, open: &mut OpenTxn) -> Vec<IndexId> {
         let committed = self.schema.catalog();
         let (catalog, has_changed) = (open.catalog(&committed), open.state.schema.is_some());
         let mut found = Vec::new();
@@ -227,7 +289,10 @@ impl Gateway {
             let first = old.map_or(0, |old| old.next_index_id);
             let own = table.indexes.iter().filter(|index| index.id >= first);
             let unfinished = own.filter(|index| index.state == IndexState::WriteOnly);
-            found.extend(unfinished.map(|index| (table.id, index.id)));
+            found.extend(unfinished.map(|index| IndexId {
+                table: table.id,
+                index: index.id,
+            }));
         }
         found
     }

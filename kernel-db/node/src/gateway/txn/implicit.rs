@@ -8,9 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-use tokio::time::Instant;
 
-use super::body::{Program, SqlBody};
+use super::body::SqlBody;
 use crate::cluster::schema_guard;
 use crate::gateway::Gateway;
 use crate::gateway::order::Ticket;
@@ -21,13 +20,8 @@ use kernel_base::error::{Error, Restart, Result};
 use kernel_base::transaction::{Transaction, Wait};
 use kernel_pg_server::Outcome;
 use kernel_replication::partition::{Place, decode_outcome};
-use kernel_replication::txn_manager::{Bounds, Finished, Implicit, Job, SchemaCheck};
-use kernel_sql::Value;
-use kernel_sql::catalog::Dependencies;
-use kernel_sql::transaction::{Backfill, schema_changed};
+use kernel_replication::txn_manager::{Finished, Implicit, Job, SchemaCheck};
 
-/// For one step of filling an index.
-const FILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// No leader parks a gateway transaction, so its `wait_for_change` polls.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 /// A client repeats a request within this time, unless it has set [`LATE_RETRIES`].
@@ -55,7 +49,7 @@ impl Gateway {
             let job = Job {
                 scope: Arc::clone(&scope),
                 body: SqlBody {
-                    program: Program::Statements(Arc::clone(&txn.work)),
+                    work: Arc::clone(&txn.work),
                     env,
                     partition: partition_in(&scope),
                     system,
@@ -99,25 +93,6 @@ impl Gateway {
         })
     }
 
-    /// A backfill step depends on its table alone.
-    fn backfill_check(&self, step: &Backfill) -> SchemaCheck {
-        let (_, read) =
-            Dependencies::record(&step.catalog, || step.catalog.table_by_id(step.table));
-        let (shared, planned) = (Rc::new((self.own(), read)), step.catalog.version);
-        Box::new(move |reported| {
-            let shared = Rc::clone(&shared);
-            async move {
-                let (gateway, read) = &*shared;
-                let version = gateway.check_plans(&[], reported).await?;
-                match read.hold_in(&gateway.schema.catalog()) {
-                    true => Ok(schema_guard(version)),
-                    false => Err(schema_changed(planned, version)),
-                }
-            }
-            .boxed_local()
-        })
-    }
-
     async fn run_implicit(
         &self,
         txn: &Implicit<SqlBody>,
@@ -126,60 +101,6 @@ impl Gateway {
         match self.txns.run_checked(txn, &check).await? {
             Finished::Ran(outcomes) => Ok(outcomes),
             Finished::Repeated(recorded) => self.repeated(&recorded),
-        }
-    }
-
-    /// A step of filling an index whose entries are in other partitions than its rows: those of `group` are read. Returns where to
-    /// go on. A step that takes too long can be tried again.
-    pub(in crate::gateway) async fn backfill_at_gateway(
-        &self,
-        group: u32,
-        step: Backfill,
-    ) -> Result<Option<Bytes>> {
-        let check_schema = self.backfill_check(&step);
-        let job = Job {
-            body: SqlBody {
-                program: Program::Backfill(step),
-                env: self.cluster.txn_env(None),
-                partition: group - 1,
-                system: Arc::clone(&self.views.plain),
-                unsent: Arc::clone(&self.peers.unsent),
-            },
-            scope: [group].into(),
-            read_only: false,
-            bounds: Bounds {
-                cancel: Arc::default(),
-                overtime: Default::default(),
-                deadline: (Instant::now() + FILL_TIMEOUT).into_std(),
-                lock_wait: None,
-            },
-        };
-        let implicit = Implicit {
-            job: Arc::new(job),
-            pid: 0,
-            request: None,
-            home: group,
-            may_have_moved: false,
-            guards: Vec::new(),
-            harmless: Rc::default(),
-        };
-        let outcomes =
-            self.run_implicit(&implicit, check_schema)
-                .await
-                .map_err(|error| match error.sqlstate() {
-                    sqlstate::QUERY_CANCELED => Error::retry(
-                        sqlstate::LOCK_NOT_AVAILABLE,
-                        "rows to be indexed are locked by other transactions",
-                    ),
-                    _ => error,
-                })?;
-        let mut values = outcomes.into_iter().flat_map(|o| o.rows).flatten();
-        match values.next() {
-            None => Ok(None),
-            Some(Value::Bytea(next)) => Ok(Some(next)),
-            Some(_) => Err(Error::internal(
-                "an index backfill returned an unexpected response",
-            )),
         }
     }
 

@@ -98,7 +98,7 @@ impl Body for Statement {
     }
 
     fn pushes_down(&self) -> bool {
-        !self.writes() || !self.plan.is_ddl() || self.plan.prepared.takes_snapshot()
+        true
     }
 
     fn streams(&self) -> bool {

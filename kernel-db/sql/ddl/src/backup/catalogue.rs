@@ -53,6 +53,7 @@ fn forget_history(table: &mut Table) {
     table.emptied.clear();
     // The CREATE INDEX of an index that is not ready has not returned yet.
     table.indexes.retain(|i| i.state == IndexState::Ready);
+    table.key_indexes.retain(|i| i.state == IndexState::Ready);
     for index in table.indexes.iter_mut().chain(&mut table.key_indexes) {
         index.since = None;
     }

@@ -17,7 +17,7 @@ pub use crate::erase_snapshot::{Erased, erase_in_snapshot};
 pub use copied::{copied_catalog, is_catalog_key};
 pub use fetch::Refresh;
 pub use kernel_sql_engine::exec::keys::counter_key;
-pub use kernel_sql_engine::schema::{Lock, Mode, SchemaAccess, Uncommitted};
+pub use kernel_sql_engine::schema::{KeyIndexBuild, Lock, Mode, SchemaAccess, Uncommitted};
 pub use repartition::{Copies, copy_of, discard_copies, switch_to_copies};
 pub use rollback::{LastSeen, Neighbours, RollbackChoice, RollbackRows, WayBack, stored_catalog};
 pub use rows::{CommitRows, Garbage, catalog_lock_key, catalog_lock_range, commit_rows};

@@ -9,6 +9,7 @@ use super::constraints::{add_constraint, drop_constraint, validate_constraint};
 use super::drop::drop_named_column;
 use super::duties::{reset_duties, set_duties};
 use super::foreign_keys::alter_constraint;
+use super::large_foreign_keys::awaits_key_index;
 use super::personal::{reset_personal, set_personal};
 use super::rename::{move_relation, rename_column, rename_constraint, rename_relation};
 use super::retype::{is_conversion_input, retype_columns};
@@ -172,6 +173,11 @@ fn subject(change: &mut Change<'_>, alter: &Alter) -> Result<Option<Subject>> {
 fn alter_table(change: &mut Change<'_>, table: &Table, actions: &[Action]) -> Result<()> {
     check_no_pending(change, table, "ALTER TABLE")?;
     table.require_changeable()?;
+    if let [Action::AddConstraint(constraint)] = actions
+        && awaits_key_index(change, table, constraint)?
+    {
+        return Ok(());
+    }
     let target = Target::existing(table.meta.oid);
     // The constraints of the added columns.
     let mut implied: Vec<&ConstraintSpec> = Vec::new();

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use super::index::check_key_count;
+use super::large_foreign_keys::{suits_join, validate_by_join};
 use super::naming::{Constraint, constraint_name};
 use super::storage::{build_index, take_index_id};
 use super::{Target, is_temporary, named_table};
@@ -227,6 +228,9 @@ pub(super) fn validate_foreign_key(change: &mut Change<'_>, target: Target, id: 
     }
     change.lock_table(&link.child.table)?;
     change.lock_table(&link.parent.table)?;
+    if suits_join(change, &link)? {
+        return validate_by_join(change, &link);
+    }
     change.with_executor(|ctx| exec::validate_foreign_key(&link, ctx))
 }
 
@@ -274,7 +278,8 @@ pub(super) fn maintain_key_indexes(change: &mut Change<'_>, target: Target) -> R
             continue;
         }
         let columns: Vec<IndexColumn> = columns.into_iter().map(IndexColumn::of).collect();
-        if let Some(position) = unused.iter().position(|index| index.columns == columns) {
+        let fits = |index: &Index| index.columns == columns && index.state == IndexState::Ready;
+        if let Some(position) = unused.iter().position(fits) {
             table.key_indexes.push(unused.remove(position));
             continue;
         }

@@ -18,6 +18,7 @@ mod duties;
 mod foreign_keys;
 mod gin;
 mod index;
+mod large_foreign_keys;
 mod like;
 mod materialized;
 mod naming;
@@ -42,7 +43,7 @@ pub(crate) use materialized::{check_no_personal_source, create_materialized, ref
 pub(crate) use personal::{check_personal_tables, note_former_columns};
 pub(crate) use reindex::rebuild_indexes_calling;
 pub(crate) use sequence::owned_sequences;
-pub(crate) use storage::{rewrite, validate_rows};
+pub(crate) use storage::{build_index, rewrite, validate_rows};
 pub(crate) use trigger::check_conditions;
 pub(crate) use trigger::revise_triggers;
 

@@ -98,7 +98,7 @@ pub(crate) fn validate_rows(
 }
 
 /// Writes the entries of an index that the table's definition already lists.
-pub(super) fn build_index(change: &mut Change<'_>, target: Target, index: &Index) -> Result<()> {
+pub(crate) fn build_index(change: &mut Change<'_>, target: Target, index: &Index) -> Result<()> {
     if target.is_new {
         return Ok(());
     }

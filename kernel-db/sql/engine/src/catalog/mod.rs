@@ -324,8 +324,7 @@ impl Catalog {
         let mut found = Vec::new();
         for table in self.all_tables() {
             for index in table
-                .indexes
-                .iter()
+                .all_indexes()
                 .filter(|i| i.state == IndexState::WriteOnly)
             {
                 found.push((Arc::clone(table), index.id));

@@ -283,25 +283,6 @@ pub(super) fn check_rival_unread(
     Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message).hint("run the transaction again"))
 }
 
-/// Announces calls of [`Entry::rival`] for all of `rows`, so that the store can batch them.
-pub(super) fn expect_rivals<'a>(
-    rules: &RowRules,
-    indexes: impl Iterator<Item = &'a Index>,
-    rows: &[Vec<Value>],
-    ctx: &mut ExecCtx<'_>,
-) -> Result<()> {
-    if !ctx.store.kind().takes_locks() {
-        return Ok(());
-    }
-    let mut entries = Vec::new();
-    for index in indexes.filter(|index| index.unique) {
-        for row in rows {
-            entries.extend(Entry::of(rules, index, row, ctx)?);
-        }
-    }
-    expect_entries(&entries, ctx)
-}
-
 /// Announces calls of [`Entry::rival`] for all of `entries`.
 pub(super) fn expect_entries(entries: &[Entry], ctx: &mut ExecCtx<'_>) -> Result<()> {
     announce_values(entries, 1, ctx)

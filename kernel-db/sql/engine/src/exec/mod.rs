@@ -7,7 +7,7 @@
 pub mod advisory;
 mod analyze;
 pub mod arena;
-mod backfill;
+pub mod backfill;
 pub mod batches;
 pub mod branch;
 pub mod capture;
@@ -50,7 +50,6 @@ mod search;
 mod seldom;
 pub mod sequences;
 mod snapshot;
-mod sorted_index;
 pub mod source;
 pub mod spill;
 mod spool;
@@ -80,7 +79,6 @@ use super::plan::{Expr, Plan};
 use super::run::Time;
 use super::schema::SchemaAccess;
 pub use crate::cluster::SystemTables;
-pub use backfill::{dropped_index, run as backfill};
 pub(crate) use checked_call::compile_function;
 pub use counters::rollback_to;
 pub use deferred::{ConstraintId, Deferred, set_constraints};
@@ -92,10 +90,10 @@ pub use kernel_sql_types::reply::{StatementResult, row_bytes};
 pub use keys::NoStore;
 pub use scan::rows_within;
 use seldom::Seldom;
-pub use sorted_index::run as sort_index;
 pub use state::{TxnCounters, TxnState};
 pub use stream::Stream;
 pub use triggers::{fire_truncate, set_copying};
+pub use violations::parent_missing;
 
 /// Calls of functions within functions.
 pub const CALL_DEPTH_MAX: u32 = 64;

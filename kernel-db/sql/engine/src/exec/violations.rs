@@ -134,7 +134,7 @@ fn key_text(side: &Side, key: &[Value]) -> String {
 }
 
 /// 23503 for a child row without a parent.
-pub(super) fn parent_missing(link: &Link, key: &[Value]) -> Error {
+pub fn parent_missing(link: &Link, key: &[Value]) -> Error {
     let (child, name) = (&link.child.table, &link.key.name);
     let message = format!(
         "insert or update on table \"{}\" violates foreign key constraint \"{name}\"",

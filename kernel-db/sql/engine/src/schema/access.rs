@@ -31,6 +31,19 @@ pub enum Mode {
     Exclusive,
 }
 
+/// How `ADD FOREIGN KEY` builds the hidden index of a large table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum KeyIndexBuild {
+    /// In its transaction, under the table's lock.
+    #[default]
+    Locked,
+    /// The statement only adds the index as write-only. The gateway fills it beside the writers,
+    /// and then runs the statement again.
+    Online,
+    /// The gateway has filled this index. `table` is a storage id.
+    Filled { table: u32, index: u16 },
+}
+
 /// One transaction's permission to change the schema. It does not follow savepoints.
 #[derive(Clone, Debug, Default)]
 pub struct SchemaAccess {
@@ -48,6 +61,7 @@ pub struct SchemaAccess {
     pub is_single_user: bool,
     /// The statement is the whole transaction.
     pub is_alone: bool,
+    pub key_index_build: KeyIndexBuild,
     pub read_only: bool,
     /// How long the rows that TRUNCATE removes stay readable.
     pub history_s: u64,

@@ -3,5 +3,5 @@
 mod access;
 mod uncommitted;
 
-pub use access::{Lock, Mode, SchemaAccess};
+pub use access::{KeyIndexBuild, Lock, Mode, SchemaAccess};
 pub use uncommitted::{PENDING, Uncommitted};

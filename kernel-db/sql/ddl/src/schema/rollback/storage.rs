@@ -28,6 +28,7 @@ pub(super) fn returned_table(old: &Table, current: Option<&Table>) -> Table {
     let mut table = old.clone();
     // A backfill that is under way would not notice that its entries were removed.
     table.indexes.retain(|i| i.state == IndexState::Ready);
+    table.key_indexes.retain(|i| i.state == IndexState::Ready);
     if let Some(current) = current {
         table.next_index_id = old.next_index_id.max(current.next_index_id);
         table.capture = capture(old, current);

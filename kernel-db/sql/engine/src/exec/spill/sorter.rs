@@ -80,6 +80,13 @@ impl Sorter {
         }))
     }
 
+    /// Lowers the size of the buffer.
+    #[must_use]
+    pub fn spilling_at(mut self, bytes: usize) -> Self {
+        self.bytes_max = self.bytes_max.min(bytes);
+        self
+    }
+
     #[inline]
     pub fn push(&mut self, key: &[u8], payload: &[u8], ctx: &mut ExecCtx<'_>) -> Result<()> {
         ctx.steps(1 + cost::of_row(key.len() + payload.len()))?;
