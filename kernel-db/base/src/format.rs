@@ -48,6 +48,8 @@ pub enum Format {
     UnfinishedKeyIndexes,
     /// `SnapshotScan::replaced_since`.
     ReplacedKeys,
+    /// Chunks before their transaction's prepare, and a partition's record of the attached ones.
+    AttachedChunks,
 }
 
 impl Format {
@@ -70,6 +72,7 @@ impl Format {
             Self::PosixGroups => 16,
             Self::UnfinishedKeyIndexes => 16,
             Self::ReplacedKeys => 16,
+            Self::AttachedChunks => 16,
         }
     }
 

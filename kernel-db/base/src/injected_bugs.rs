@@ -90,8 +90,10 @@ pub enum InjectedBug {
     LogHeadShared,
     /// A snapshot that is taken under a lock misses the commit of the lock's last holder.
     SnapshotBeforeLastHolder,
-    /// A snapshot that has passed a large transaction reads that transaction's tables.
-    BusyTableRead,
+    /// A snapshot passes a large transaction, and does not read its attached chunks.
+    AttachedChunksUnread,
+    /// Lock escalation replaces some keys by a range that ends before the last of them.
+    EscalationMissesLastKey,
     /// A slot move misses what two-phase commits write to rows that it has copied already.
     ResolvedWritesNotCopied,
     /// A statement that waits at its leader keeps the writes of the run that met the lock.
@@ -149,7 +151,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 55] = [
+    pub const ALL: [(&'static str, InjectedBug); 56] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -198,7 +200,8 @@ impl InjectedBug {
             Self::SnapshotBeforeLastHolder,
         ),
         ("resolved-writes-not-copied", Self::ResolvedWritesNotCopied),
-        ("busy-table-read", Self::BusyTableRead),
+        ("attached-chunks-unread", Self::AttachedChunksUnread),
+        ("escalation-misses-last-key", Self::EscalationMissesLastKey),
         ("shipped-run-kept", Self::ShippedRunKept),
         ("relocked-unchecked", Self::RelockedUnchecked),
         ("forwarded-without-writes", Self::ForwardedWithoutWrites),

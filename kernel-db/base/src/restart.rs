@@ -8,7 +8,6 @@ const WAITS: &str = "DB005";
 const OUT_OF_TURN: &str = "DB007";
 const YIELDED: &str = "DB010";
 const SESSION_LOCK: &str = "DB011";
-const TABLE_BUSY: &str = "DB012";
 const SCHEMA_LOCK: &str = "DB014";
 const OTHER_PARTITIONS: &str = "DB015";
 
@@ -25,8 +24,6 @@ pub enum Restart {
     Yielded,
     /// The gateway must serve a call on a session's advisory lock.
     SessionLock,
-    /// The snapshot lacks a table, because it has passed a large transaction that writes the table.
-    TableBusy,
     /// The gateway must provide the schema locks or the ids that a DDL statement has asked for.
     SchemaLock,
     /// The plan for an earlier time may read partitions that today's plan does not.
@@ -34,13 +31,12 @@ pub enum Restart {
 }
 
 impl Restart {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 7] = [
         Self::TooLong,
         Self::Waits,
         Self::OutOfTurn,
         Self::Yielded,
         Self::SessionLock,
-        Self::TableBusy,
         Self::SchemaLock,
         Self::OtherPartitions,
     ];
@@ -53,7 +49,6 @@ impl Restart {
             Self::OutOfTurn => OUT_OF_TURN,
             Self::Yielded => YIELDED,
             Self::SessionLock => SESSION_LOCK,
-            Self::TableBusy => TABLE_BUSY,
             Self::SchemaLock => SCHEMA_LOCK,
             Self::OtherPartitions => OTHER_PARTITIONS,
         }

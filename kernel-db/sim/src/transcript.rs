@@ -74,10 +74,7 @@ pub fn output(output: &Output) -> String {
             format!("reply {id} {}", outcome(result, |reply| hex(reply)))
         }
         Output::SnapshotTs { id, result } => {
-            format!(
-                "snapshot-ts {id} {}",
-                outcome(result, |(ts, _)| ts.to_string())
-            )
+            format!("snapshot-ts {id} {}", outcome(result, |ts| ts.to_string()))
         }
         Output::SnapshotReady { id, result } => {
             format!("snapshot-ready {id} {}", outcome(result, |_| String::new()))

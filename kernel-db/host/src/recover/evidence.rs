@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::apply::payload::{LogPayload, op::Kind};
+use kernel_replication::partition::attached::Attachments;
 use kernel_replication::partition::partners::{self, Partner};
 use kernel_replication::partition::records::{self, DecisionRecord, PreparedRecord, Record};
 use kernel_replication::txn::messages::TxnId;
@@ -78,13 +79,25 @@ impl Evidence {
             let (key, value) = match &op.kind {
                 Some(Kind::Put(put)) => (&put.key, Some(&put.value)),
                 Some(Kind::Delete(key) | Kind::StagedRun(key)) => (key, None),
+                // The chunks of a transaction that has not committed.
+                Some(Kind::DeleteRange(range)) if records::is_chunk_key(&range.from) => continue,
                 Some(Kind::DeleteRange(range)) => (&range.from, None),
                 _ => continue,
             };
             if let Some((partner, mark)) = value.and_then(|value| partners::decode(key, value)) {
                 self.marks.entry(partner).or_insert(mark);
             }
-            let Some(txn) = txn_of(key) else { continue };
+            if let Some(value) = value.filter(|_| *key == records::attached_key()) {
+                for attached in decode::<Attachments>(value)?.txns {
+                    self.resolved
+                        .entry(attached.txn)
+                        .or_default()
+                        .insert(attached.commit_ts);
+                }
+            }
+            let Some(txn) = records::txn_of(key) else {
+                continue;
+            };
             let is_prepare = records::is_prepared_key(key);
             match value {
                 Some(value) if is_prepare => {
@@ -181,18 +194,6 @@ impl Evidence {
             None => has_all && commit.is_certain,
         }
     }
-}
-
-fn txn_of(key: &[u8]) -> Option<TxnId> {
-    let mut fields = key
-        .strip_prefix(&records::RECORDS_TABLE_ID.to_be_bytes())?
-        .get(1..)?;
-    let mut field = || fields.try_get_u64().ok();
-    Some(TxnId {
-        start: field()?,
-        node: field()?,
-        number: field()?,
-    })
 }
 
 fn decode<M: Message + Default>(bytes: &Bytes) -> Result<M> {

@@ -174,6 +174,11 @@ fn advance_sequences(replicas: &[Replica], cut: u64, newest: u64) -> Result<()> 
 /// cut, and also those before it that the coordinator has already deleted.
 fn decisions(replica: &Replica, pending: &BTreeSet<TxnId>, cut: u64) -> Result<AppliedEntry> {
     let mut entry = AppliedEntry::default();
+    // The running node attaches the chunks again if their decision stays.
+    let key = records::attached_key();
+    if replica.store.get(&key)?.is_some() {
+        entry.ops.push(Op::Delete { key });
+    }
     for (txn, commit) in &replica.evidence.commits {
         let key = records::decision_key(*txn);
         let is_stored = replica.store.get(&key)?.is_some();

@@ -49,7 +49,8 @@ use kernel_host::monitor::{Event, EventKind};
 use kernel_host::peers::placement::{Placement, SYSTEM};
 use kernel_host::peers::{OnLoss, Peers};
 use kernel_host::tasks::spawn_local;
-use kernel_replication::txn::busy::{BusyTables, LargeCommits};
+use kernel_replication::partition::attached::with_chunks;
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::messages::{Answer, Work};
 use kernel_replication::txn_manager::{Far, Source, gone, is_routing};
 pub use replicas::{CATCH_UP, LocalReplicas, failed, reply};
@@ -151,8 +152,8 @@ impl Cluster {
     }
 
     pub async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
-        let promise = self.promise_with(group, ts, LargeCommits::Await, deadline);
-        Ok(promise.await?.0)
+        self.promise_with(group, ts, LargeCommits::Await, deadline)
+            .await
     }
 
     async fn promise_with(
@@ -161,7 +162,7 @@ impl Cluster {
         ts: u64,
         large: LargeCommits,
         deadline: Instant,
-    ) -> Result<(Source, BusyTables)> {
+    ) -> Result<Source> {
         let passes_large = large == LargeCommits::Pass;
         let body = call::Body::SnapshotAt(SnapshotAt {
             group,
@@ -169,41 +170,32 @@ impl Cluster {
             passes_large,
         });
         let (node, promise) = self.ask_leader(group, body, deadline).await?;
-        let promised = match promise {
-            answer::Body::Reply(reply) => replicas::number_and_tables(&reply),
+        let applied = match promise {
+            answer::Body::Reply(reply) => reply.first_chunk().copied().map(u64::from_be_bytes),
             _ => None,
         };
-        let (applied, busy) = promised.ok_or_else(|| unexpected_response(node))?;
-        let here = (self.event_loop.store(group)).filter(|_| node == self.config.node_id);
-        let far = Source::Node(Far { node, applied });
-        Ok((here.map_or(far, |store| Source::Here(store)), busy))
+        let applied = applied.ok_or_else(|| unexpected_response(node))?;
+        Ok(match self.event_loop.store(group) {
+            Some(store) if node == self.config.node_id => Source::Here(with_chunks(store, ts)?),
+            _ => Source::Node(Far { node, applied }),
+        })
     }
 
     pub async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
-        Ok(self
-            .newest_with(group, LargeCommits::Await, deadline)
-            .await?
-            .0)
+        self.newest_with(group, LargeCommits::Await, deadline).await
     }
 
-    async fn newest_with(
-        &self,
-        group: u32,
-        large: LargeCommits,
-        deadline: Instant,
-    ) -> Result<(u64, BusyTables)> {
+    async fn newest_with(&self, group: u32, large: LargeCommits, deadline: Instant) -> Result<u64> {
         let passes_large = large == LargeCommits::Pass;
         let body = call::Body::SnapshotTs(SnapshotTs {
             group,
             passes_large,
         });
         let (node, response) = self.ask_leader(group, body, deadline).await?;
-        let newest = match response {
-            answer::Body::Ts(ts) => Some((ts, BusyTables::default())),
-            answer::Body::Reply(reply) => replicas::number_and_tables(&reply),
-            _ => None,
-        };
-        newest.ok_or_else(|| unexpected_response(node))
+        match response {
+            answer::Body::Ts(ts) => Ok(ts),
+            _ => Err(unexpected_response(node)),
+        }
     }
 
     /// Forgets the hints for groups that have a replica here, because they may predate a move.

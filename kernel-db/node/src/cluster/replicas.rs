@@ -22,7 +22,8 @@ use kernel_host::State;
 use kernel_host::tasks::spawn_blocking;
 use kernel_replication::membership::{Step, Stepper};
 use kernel_replication::partition::Input;
-use kernel_replication::txn::busy::{BusyTables, LargeCommits};
+use kernel_replication::partition::attached::with_chunks;
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn_manager::gone;
 use kernel_storage::{Reading, StateSnapshot, StateStore};
 
@@ -57,10 +58,10 @@ impl LocalReplicas {
                     .event_loop
                     .snapshot_ts(ask.group, large_commits(ask.passes_large));
                 async move {
-                    Ok(match latest.await.unwrap_or_else(|_| Err(gone()))? {
-                        (ts, busy) if busy.is_empty() => answer::Body::Ts(ts),
-                        (ts, busy) => number_with_tables(ts, &busy),
-                    })
+                    latest
+                        .await
+                        .unwrap_or_else(|_| Err(gone()))
+                        .map(answer::Body::Ts)
                 }
                 .boxed_local()
             }
@@ -78,9 +79,11 @@ impl LocalReplicas {
         let ready = self.event_loop.snapshot_at(group, ask.ts, large);
         let store = self.event_loop.store(group);
         async move {
-            let busy = ready.await.unwrap_or_else(|_| Err(gone()))?;
+            ready.await.unwrap_or_else(|_| Err(gone()))?;
             let applied = store.map_or(0, |store| store.meta().applied_index);
-            Ok(number_with_tables(applied, &busy))
+            Ok(answer::Body::Reply(Bytes::copy_from_slice(
+                &applied.to_be_bytes(),
+            )))
         }
         .boxed_local()
     }
@@ -88,7 +91,7 @@ impl LocalReplicas {
     fn scan(&self, scan: SnapshotScan) -> LocalBoxFuture<'static, Result<answer::Body>> {
         self.read_replica(scan, async |store, scan| {
             let work = spawn_blocking(move || -> Result<Page> {
-                let mut page = page(&store, &scan)?;
+                let mut page = page(&*with_chunks(store.clone(), scan.ts)?, &scan)?;
                 page.schema_version = stored_version(&store)?;
                 Ok(page)
             });
@@ -103,8 +106,8 @@ impl LocalReplicas {
     ) -> LocalBoxFuture<'static, Result<answer::Body>> {
         self.read_replica(
             slice.scan.clone().unwrap_or_default(),
-            async move |store, _| {
-                spawn_slice(store, slice, cancel)
+            async move |store, scan| {
+                spawn_slice(with_chunks(store, scan.ts)?, slice, cancel)
                     .await
                     .unwrap_or_else(|_| Err(gone()))
             },
@@ -199,18 +202,6 @@ fn large_commits(passes: bool) -> LargeCommits {
     }
 }
 
-fn number_with_tables(number: u64, busy: &BusyTables) -> answer::Body {
-    let tables = busy.ids().iter().flat_map(|id| id.to_be_bytes());
-    answer::Body::Reply(number.to_be_bytes().into_iter().chain(tables).collect())
-}
-
-/// Reverses [`number_with_tables`].
-pub(super) fn number_and_tables(reply: &[u8]) -> Option<(u64, BusyTables)> {
-    let (number, tables) = reply.split_first_chunk()?;
-    let tables = tables.as_chunks().0.iter().copied().map(u32::from_be_bytes);
-    Some((u64::from_be_bytes(*number), tables.collect()))
-}
-
 /// The group of a call that must run on the event loop of that group's replica.
 fn replica_of(body: &call::Body) -> Option<u32> {
     match body {
@@ -237,7 +228,7 @@ pub fn failed(error: Error) -> LocalBoxFuture<'static, Result<answer::Body>> {
 }
 
 /// Reads one page of a replica's store at a timestamp that its leader has promised.
-fn page(store: &State, scan: &SnapshotScan) -> Result<Page> {
+fn page(store: &dyn StateSnapshot, scan: &SnapshotScan) -> Result<Page> {
     if let Some(since) = scan.replaced_since {
         return replaced_keys(store, scan, since);
     }

@@ -8,6 +8,7 @@ use super::store::ClusterStore;
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::transaction::Slot;
+use kernel_replication::partition::attached::with_chunks;
 use kernel_replication::txn_manager::{Fresh, SnapshotScans, Source};
 
 struct Scans {
@@ -29,7 +30,8 @@ impl Cluster {
             match *source {
                 // The event loop does not read an old snapshot itself, but a thread may.
                 Source::Node(far) if far.node == self.config.node_id => {
-                    *source = Source::Here(self.event_loop.store(group)?);
+                    let store = self.event_loop.store(group)?;
+                    *source = Source::Here(with_chunks(store, snapshot.ts).ok()?);
                 }
                 Source::Node(_) => remote.push(group),
                 Source::Here(_) => {}

@@ -19,7 +19,7 @@ use kernel_host::monitor::metrics::Counters;
 use kernel_host::peers::OnLoss;
 use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition;
-use kernel_replication::txn::busy::{BusyTables, LargeCommits};
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::in_place::LocalLeader;
 use kernel_replication::txn::messages::{
     Answer, ChangedRow, OverlayRequest, OverlayResponse, Span, Work,
@@ -157,12 +157,7 @@ impl Env for NodeEnv {
         topology.voters(group) == [node] && topology.is_settled(group, node)
     }
 
-    fn latest_ts(
-        &self,
-        group: u32,
-        large: LargeCommits,
-        deadline: Instant,
-    ) -> Task<Result<(u64, BusyTables)>> {
+    fn latest_ts(&self, group: u32, large: LargeCommits, deadline: Instant) -> Task<Result<u64>> {
         let cluster = Rc::clone(&self.cluster);
         async move { cluster.newest_with(group, large, deadline.into()).await }.boxed_local()
     }
@@ -173,7 +168,7 @@ impl Env for NodeEnv {
         ts: u64,
         large: LargeCommits,
         deadline: Instant,
-    ) -> Task<Result<(Source, BusyTables)>> {
+    ) -> Task<Result<Source>> {
         let cluster = Rc::clone(&self.cluster);
         async move {
             cluster

@@ -62,7 +62,7 @@ use kernel_replication::partition::{
     Waited,
 };
 use kernel_replication::raft::member_id::node_of;
-use kernel_replication::txn::busy::{BusyTables, LargeCommits};
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::messages::Work;
 use kernel_replication::txn_manager::RecoveryTask;
 use kernel_storage::LogStore;
@@ -330,11 +330,7 @@ impl EventLoop {
     }
 
     /// Latest committed timestamp of `group`, led from here.
-    pub fn snapshot_ts(
-        &self,
-        group: u32,
-        large: LargeCommits,
-    ) -> oneshot::Receiver<Result<(u64, BusyTables)>> {
+    pub fn snapshot_ts(&self, group: u32, large: LargeCommits) -> oneshot::Receiver<Result<u64>> {
         let (sender, receiver) = oneshot::channel();
         let id = self.wait_for(Waiter::Ts(sender));
         self.send(group, Input::SnapshotTs { id, large });
@@ -347,7 +343,7 @@ impl EventLoop {
         group: u32,
         ts: u64,
         large: LargeCommits,
-    ) -> oneshot::Receiver<Result<BusyTables>> {
+    ) -> oneshot::Receiver<Result<()>> {
         let (sender, receiver) = oneshot::channel();
         if let Err(error) = self.clock.observe(ts) {
             let _ = sender.send(Err(error));

@@ -14,7 +14,6 @@ use super::{EventLoop, Siblings};
 use kernel_base::error::{Error, Result};
 use kernel_host::monitor::metrics::Counters;
 use kernel_replication::partition::{Input, Request};
-use kernel_replication::txn::busy::BusyTables;
 
 const SLOTS: usize = 4096;
 
@@ -27,8 +26,8 @@ pub trait ReplySink {
 pub(super) enum Waiter {
     Reply(oneshot::Sender<Result<Bytes>>),
     Sink(Rc<dyn ReplySink>, u64),
-    Ts(oneshot::Sender<Result<(u64, BusyTables)>>),
-    Ready(oneshot::Sender<Result<BusyTables>>),
+    Ts(oneshot::Sender<Result<u64>>),
+    Ready(oneshot::Sender<Result<()>>),
     Members(oneshot::Sender<Result<()>>),
 }
 

@@ -207,7 +207,6 @@ impl Gateway {
                 Restart::TooLong
                 | Restart::Yielded
                 | Restart::SessionLock
-                | Restart::TableBusy
                 | Restart::SchemaLock
                 | Restart::OtherPartitions,
             )

@@ -28,7 +28,7 @@ use kernel_host::peers::{OnLoss, Peers};
 use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition::Input;
 use kernel_replication::raft::member_id::node_of;
-use kernel_replication::txn::busy::LargeCommits;
+use kernel_replication::txn::LargeCommits;
 use kernel_storage::StateStore;
 use kernel_storage::transfer::{Incoming, Manifest, Missing};
 

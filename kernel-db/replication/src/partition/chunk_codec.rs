@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use kernel_base::error::Result;
 use kernel_base::link::Link;
 use kernel_storage::{RowOffsets, SortedRun};
 
 use super::decode::field;
 use super::encode::{bytes_field, field_len, number_field, put_field, put_head};
-use crate::txn::messages::{Span, user_table_of};
+use crate::txn::messages::{ChunkWrite, Span, user_table_of};
 
 /// Writes and bytes of one chunk. If it passes through a leader's overlay, it holds that event loop
 /// for a few milliseconds.
@@ -25,7 +26,7 @@ const WRITE_KEY: u8 = bytes_field(1);
 const WRITE_VALUE: u8 = bytes_field(2);
 const WRITE_IS_FRESH: &[u8] = &[number_field(3), 1];
 
-#[derive(Clone)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedChunk {
     pub group: u32,
     pub writes: usize,
@@ -58,6 +59,25 @@ impl ChunkWriter {
         let (group, mut open) = self.0.pop_first()?;
         Some(open.take(group))
     }
+}
+
+/// Cuts writes, each with its group, into chunks. The keys of a group must ascend.
+pub fn chunks_of(
+    writes: impl Iterator<Item = Result<(u32, ChunkWrite)>>,
+) -> impl Iterator<Item = Result<EncodedChunk>> {
+    let mut writes = writes.fuse();
+    let mut writer = ChunkWriter::default();
+    let mut next = move || {
+        for write in &mut writes {
+            let (group, write) = write?;
+            if let Some(full) = writer.push(group, &write.key, write.value.as_deref(), write.fresh)
+            {
+                return Ok(Some(full));
+            }
+        }
+        Ok(writer.pop())
+    };
+    std::iter::from_fn(move || next().transpose())
 }
 
 #[derive(Default)]
@@ -152,7 +172,7 @@ mod tests {
     use kernel_storage::{AppliedEntry, StateSnapshot, StateStore};
 
     use super::*;
-    use crate::txn::messages::{Chunk, ChunkWrite};
+    use crate::txn::messages::Chunk;
 
     fn write(table: u32, row: u32) -> ChunkWrite {
         ChunkWrite {

@@ -6,6 +6,7 @@
 //! when leadership is lost (I6). It names no raft: the replica proposes what `seal` gives, and
 //! tells what was committed.
 
+mod chunks;
 mod close;
 mod commit;
 mod counters;
@@ -17,6 +18,7 @@ mod local;
 mod memory;
 mod promises;
 mod queueing;
+mod read;
 mod run;
 mod session_locks;
 mod shipped;
@@ -41,7 +43,7 @@ use super::fence;
 use super::in_doubt::InDoubt;
 use super::journal::Journal;
 use super::leases::Leases;
-use super::locks::Locks;
+use super::locks::{LockLimits, Locks};
 use super::overlay::table::SLOT_OVERHEAD;
 use super::overlay::{Overlay, OverlayLimits, OverlayStats};
 use super::partners::Partners;
@@ -51,6 +53,7 @@ use super::reads::{Answer, Reads};
 use super::replica::{Now, Output, ReplicaConfig, Request, Task};
 use super::runs::Runs;
 use super::sessions::{Seen, Sessions, StoredResponse};
+use super::staging::Staging;
 use super::waits::Waits;
 use crate::raft::Lease;
 use crate::txn::HybridClock;
@@ -87,6 +90,7 @@ pub struct Executor<S: StateStore> {
     reads: Reads,
     snapshots: Vec<SnapshotWait>,
     fresh: Vec<FreshWait>,
+    staging: Staging,
     staged_runs: Runs,
     locks: Locks,
     leases: Leases,
@@ -129,7 +133,12 @@ const STEPS_AT_ONCE: u64 = 4_000;
 impl<S: StateStore> Executor<S> {
     /// Opens on a state that has applied every entry of the log, the empty one of `term` included (I2).
     pub fn open(config: &ReplicaConfig, store: &Arc<S>, term: u64, now: Now) -> Result<Self> {
-        let mut locks = Locks::default();
+        let mut locks = Locks::new(LockLimits {
+            injected: config.injected,
+            ..config
+                .lock_limits
+                .unwrap_or(LockLimits::of(config.locks_max))
+        });
         // I12: what is prepared is locked before anything is executed.
         let patience_us = config.resolve_after_ms * 1000;
         let doubt = InDoubt::load(&**store, &mut locks, now, patience_us)?;
@@ -174,6 +183,7 @@ impl<S: StateStore> Executor<S> {
             ),
             snapshots: Vec::new(),
             fresh: Vec::new(),
+            staging: Staging::load(&**store, |txn| doubt.prepared(txn).is_some())?,
             staged_runs: Runs::default(),
             locks,
             leases,
@@ -562,8 +572,8 @@ impl<S: StateStore> Executor<S> {
     /// The state store has applied everything up to `index`.
     pub fn applied(&mut self, index: u64) {
         self.overlay.applied(index);
-        for table in self.staged_runs.applied(index) {
-            self.overlay.forget(table);
+        for run in self.staged_runs.applied(index) {
+            self.overlay.forget(&run);
         }
         #[cfg(any(test, feature = "paranoid"))]
         self.overlay.check();

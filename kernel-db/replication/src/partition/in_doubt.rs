@@ -2,7 +2,7 @@
 //! and may still be asked for.
 //!
 //! What holds (I12): all of it is in records, so an opening finds the same again; a prepare is in the way of snapshots at or
-//! above its timestamp until its settlement is applied; a decision is kept until every participant has settled, and any until
+//! above its timestamp until its settlement is applied, or the entry that attaches its chunks; a decision is kept until every participant has settled, and any until
 //! the log's time is past the transaction's deadline, after which an unknown transaction was aborted.
 //!
 //! Whoever is in doubt for long asks, and asks again ever more rarely: nobody's death leaves this to a human.
@@ -11,11 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::attached::{Attachment, Attachments};
 use super::locks::Locks;
 use super::records::{self, PreparedRecord, Record};
 use super::replica::Now;
-use crate::txn::busy::{BusyTables, LargeCommits};
-use crate::txn::messages::{LockMode, Span, TxnId, schema_version_key, user_table_of};
+use crate::txn::LargeCommits;
+use crate::txn::messages::{LockMode, Span, TxnId, user_table_of};
 use kernel_base::error::Result;
 use kernel_storage::StateStore;
 
@@ -38,8 +39,20 @@ pub struct PreparedTxn {
     pub settled_to: Option<Bytes>,
     /// The last time at which the log knows of the gateway of a staged part, by the system clock.
     heard_us: u64,
+    /// Its commit timestamp, once its chunks are attached.
+    attached_ts: Option<u64>,
     number: u64,
     ask: Ask,
+}
+
+impl PreparedTxn {
+    /// The users' tables that its chunks write.
+    pub fn tables(&self) -> &[u32] {
+        self.record
+            .chunks
+            .as_ref()
+            .map_or(&[], |chunks| &chunks.tables)
+    }
 }
 
 /// When to ask again.
@@ -75,13 +88,15 @@ enum Settled {
 struct Unsettled {
     ts: Option<u64>,
     settled: Settled,
-    /// Not empty for a large transaction, which a snapshot may pass.
-    tables: BusyTables,
+    /// The same for the attachment of a large transaction's chunks.
+    attached: Settled,
 }
 
 impl Unsettled {
-    fn is_passed(&self, large: LargeCommits) -> bool {
-        large == LargeCommits::Pass && !self.tables.is_empty()
+    /// True if a snapshot of the entries up to `index` need not wait for it.
+    fn is_passed(&self, index: u64, large: LargeCommits) -> bool {
+        is_up_to(self.settled, index)
+            || (large == LargeCommits::Pass && is_up_to(self.attached, index))
     }
 }
 
@@ -159,8 +174,12 @@ impl InDoubt {
                 }
             }
         }
-        doubt.new_prepared.clear();
-        doubt.new_decided.clear();
+        for attachment in Attachments::load(store)?.txns {
+            if let Some(prepared) = doubt.attach(attachment.txn, attachment.commit_ts) {
+                unlock_attached(locks, attachment.txn, &prepared.record);
+            }
+        }
+        doubt.sealed(0, 0);
         Ok(doubt)
     }
 
@@ -187,17 +206,17 @@ impl InDoubt {
     ) {
         self.numbers += 1;
         let (number, mut ask) = (self.numbers, self.first_ask(now.mono_us));
-        if record.staged {
+        if record.staged && record.chunks.is_none() {
             let ago_us = wall_us(now).saturating_sub(heard_us);
             let patience_us = STAGED_SILENCE_US.min(HEARD_AGO_US_MAX.saturating_sub(ago_us));
             ask.next_us = now.mono_us + patience_us;
         }
-        let tables = tables_of_large(txn, &record);
         let prepared = PreparedTxn {
             record,
             ts,
             settled_to: None,
             heard_us,
+            attached_ts: None,
             number,
             ask,
         };
@@ -208,10 +227,46 @@ impl InDoubt {
             Unsettled {
                 ts,
                 settled,
-                tables,
+                attached: Settled::No,
             },
         );
         self.new_prepared.push((txn, number));
+    }
+
+    /// The open batch attaches its chunks.
+    pub fn attach(&mut self, txn: TxnId, commit_ts: u64) -> Option<&PreparedTxn> {
+        let prepared = self.prepared.get_mut(&txn)?;
+        prepared.attached_ts = Some(commit_ts);
+        self.unsettled.get_mut(&prepared.number)?.attached = Settled::Open;
+        self.new_settled.push(prepared.number);
+        Some(prepared)
+    }
+
+    pub fn is_attached(&self, txn: TxnId) -> bool {
+        self.prepared
+            .get(&txn)
+            .is_some_and(|prepared| prepared.attached_ts.is_some())
+    }
+
+    pub fn attachments(&self) -> Attachments {
+        let attachment = |(txn, prepared): (&TxnId, &PreparedTxn)| {
+            Some(Attachment {
+                txn: *txn,
+                commit_ts: prepared.attached_ts?,
+                tables: prepared.tables().to_vec(),
+            })
+        };
+        let txns = self.prepared.iter().filter_map(attachment).collect();
+        Attachments { txns }
+    }
+
+    /// The prepared transactions whose commit timestamp this partition does not know.
+    pub fn undecided(&self) -> impl Iterator<Item = TxnId> {
+        let undecided = self
+            .prepared
+            .iter()
+            .filter(|(_, prepared)| prepared.attached_ts.is_none());
+        undecided.map(|(txn, _)| *txn)
     }
 
     /// The open batch settles it. Returns what was prepared.
@@ -270,6 +325,10 @@ impl InDoubt {
         let Some(prepared) = prepared.filter(|prepared| prepared.record.staged) else {
             return false;
         };
+        if prepared.record.chunks.is_some() {
+            prepared.ask.next_us = now.mono_us + self.patience_us;
+            return false;
+        }
         prepared.ask.next_us = now.mono_us + STAGED_SILENCE_US;
         let tells = wall_us(now) >= prepared.heard_us + HEARD_EVERY_US;
         if tells {
@@ -328,7 +387,11 @@ impl InDoubt {
         }
         for number in self.new_settled.drain(..) {
             if let Some(unsettled) = self.unsettled.get_mut(&number) {
-                unsettled.settled = Settled::At(index);
+                for step in [&mut unsettled.attached, &mut unsettled.settled] {
+                    if *step == Settled::Open {
+                        *step = Settled::At(index);
+                    }
+                }
             }
         }
         for txn in self.new_decided.drain(..) {
@@ -343,29 +406,25 @@ impl InDoubt {
     /// Everything up to `index` is applied: what was settled there is in nobody's way any more.
     pub fn applied(&mut self, index: u64) {
         self.unsettled
-            .retain(|_, unsettled| !is_settled(unsettled, index));
+            .retain(|_, unsettled| !is_up_to(unsettled.settled, index));
     }
 
-    /// The newest prepare, for `settled_up_to`.
+    /// The newest prepare, for `is_settled_up_to`.
     pub fn newest(&self) -> u64 {
         self.numbers
     }
 
-    /// Some if all prepares up to number `number` are settled by entries up to `commit`, or passed.
-    pub fn settled_up_to(
-        &self,
-        number: u64,
-        commit: u64,
-        large: LargeCommits,
-    ) -> Option<BusyTables> {
-        let older = self.unsettled.range(..=number);
-        passed(older.map(|(_, unsettled)| unsettled), commit, large)
+    /// True if all prepares up to number `number` are settled by entries up to `commit`, or passed.
+    pub fn is_settled_up_to(&self, number: u64, commit: u64, large: LargeCommits) -> bool {
+        let mut older = self.unsettled.range(..=number);
+        older.all(|(_, unsettled)| unsettled.is_passed(commit, large))
     }
 
-    /// Some if all prepares at or below `ts` are settled by entries up to `applied`, or passed.
-    pub fn settled_at(&self, ts: u64, applied: u64, large: LargeCommits) -> Option<BusyTables> {
+    /// True if all prepares at or below `ts` are settled by entries up to `applied`, or passed.
+    pub fn is_settled_at(&self, ts: u64, applied: u64, large: LargeCommits) -> bool {
         let below = |unsettled: &&Unsettled| unsettled.ts.is_some_and(|prepared| prepared <= ts);
-        passed(self.unsettled.values().filter(below), applied, large)
+        let mut older = self.unsettled.values().filter(below);
+        older.all(|unsettled| unsettled.is_passed(applied, large))
     }
 
     /// Who is to be asked or told now.
@@ -414,68 +473,45 @@ fn wall_us(now: Now) -> u64 {
     u64::try_from(now.wall_us).unwrap_or(0)
 }
 
-fn is_settled(unsettled: &Unsettled, index: u64) -> bool {
-    matches!(unsettled.settled, Settled::At(at) if at <= index)
-}
-
-/// The tables of the prepares that are not settled up to `index`. None if one must be awaited.
-fn passed<'a>(
-    prepares: impl Iterator<Item = &'a Unsettled>,
-    index: u64,
-    large: LargeCommits,
-) -> Option<BusyTables> {
-    let mut tables = Vec::new();
-    for unsettled in prepares.filter(|unsettled| !is_settled(unsettled, index)) {
-        if !unsettled.is_passed(large) {
-            return None;
-        }
-        tables.extend(unsettled.tables.ids());
-    }
-    Some(tables.into_iter().collect())
-}
-
-/// False for a rollback to an earlier time, which may change every table.
-fn is_large(txn: TxnId, record: &PreparedRecord) -> bool {
-    record.staged && txn.start != TxnId::OLDEST
-}
-
-/// The tables that a large transaction may write here. Table 0 stands for the kernel's own.
-fn tables_of_large(txn: TxnId, record: &PreparedRecord) -> BusyTables {
-    if !is_large(txn, record) {
-        return BusyTables::default();
-    }
-    let is_exclusive = |mode| LockMode::try_from(mode).map_or(true, LockMode::is_exclusive);
-    let locks = record.locks.iter().filter(|lock| is_exclusive(lock.mode));
-    let written = record.writes.iter().map(|write| &write.key);
-    let keys = locks.map(|lock| &lock.span.from).chain(written);
-    keys.filter_map(|key| user_table_of(key))
-        .chain([0])
-        .collect()
+fn is_up_to(step: Settled, index: u64) -> bool {
+    matches!(step, Settled::At(at) if at <= index)
 }
 
 /// I12: what a prepared transaction has written is locked exclusively, what it has read as it was read.
 pub fn lock(locks: &mut Locks, txn: TxnId, record: &PreparedRecord, now_us: u64) {
-    // Every transaction reads the schema version. A large one lets them read the old version until
-    // its last step. Its locks on the changed tables stop those that the change concerns.
-    let stays_readable = |key: &Bytes| is_large(txn, record) && *key == schema_version_key();
+    let may_be_staged =
+        |key: &Bytes| record.staged && (record.chunks.is_none() || user_table_of(key).is_some());
     for kept in &record.locks {
         // An unknown mode is as strong as any.
         let mode = LockMode::try_from(kept.mode).unwrap_or(LockMode::Update);
-        if record.staged && mode.is_exclusive() && !stays_readable(&kept.span.from) {
+        if mode.is_exclusive() && may_be_staged(&kept.span.from) {
             locks.acquire_written(txn, kept.span.clone(), now_us);
         } else {
             locks.acquire(txn, kept.span.clone(), mode, now_us);
         }
     }
     for write in &record.writes {
-        let span = Span::key(write.key.clone());
-        if stays_readable(&write.key) {
-            locks.acquire(txn, span, LockMode::Update, now_us);
-        } else {
-            locks.acquire_written(txn, span, now_us);
-        }
+        locks.acquire_written(txn, Span::key(write.key.clone()), now_us);
+    }
+    if record.staged {
+        locks.mark_bulk_written(txn);
     }
     locks.set_prepared(txn);
+}
+
+/// An attached transaction has its place in the order of commits, so others may change what it has
+/// read. Only the sources of its links must stay as they are.
+pub fn unlock_attached(locks: &mut Locks, txn: TxnId, record: &PreparedRecord) {
+    for write in &record.writes {
+        locks.show(txn, &write.key);
+    }
+    if record
+        .chunks
+        .as_ref()
+        .is_some_and(|chunks| !chunks.has_links)
+    {
+        locks.release_reads(txn);
+    }
 }
 
 #[cfg(test)]

@@ -12,10 +12,14 @@
 //!
 //! A transaction may also lock keys under the leases of its own client, if it names those leases.
 //!
-//! Adjacent ranges are merged because every key access checks the range locks. With one lock per
-//! page, the cost of a large statement would grow quadratically.
+//! An owner's first locks are single entries: keys in a map, and ranges in an index (`ranges`). Its
+//! further locks in users' tables are in compact sets (`bulk`).
 
+mod bulk;
+mod committing;
+mod ranges;
 mod savepoints;
+mod span_set;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,13 +27,45 @@ use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
 
+use kernel_base::injected_bugs::Injection;
 use kernel_base::locks::ADVISORY;
 
-use super::leased_ranges::LeasedRanges;
 use crate::txn::messages::{
     HeldLock, LockMode, Requester, Span, TxnId, locked_table, user_table_of,
 };
+use bulk::BulkLocks;
 use kernel_base::error::Error;
+use ranges::{DisjointRanges, RangeIndex};
+
+/// A new range is merged with one of its owner's last ones, as the pages of a scan are.
+const MERGED_RANGES_MAX: usize = 16;
+
+/// When locks become compact, and when they become coarse.
+#[derive(Clone, Copy, Debug)]
+pub struct LockLimits {
+    /// The single locks of one owner.
+    pub singles: usize,
+    /// The bytes of all bulk locks, above which the leader escalates them.
+    pub bulk_bytes: usize,
+    pub injected: Injection,
+}
+
+impl LockLimits {
+    /// For the setting `locks_max`.
+    pub fn of(locks_max: usize) -> Self {
+        Self {
+            singles: (locks_max / 8).min(1024),
+            bulk_bytes: locks_max.saturating_mul(320),
+            injected: Injection::default(),
+        }
+    }
+}
+
+impl Default for LockLimits {
+    fn default() -> Self {
+        Self::of(100_000)
+    }
+}
 
 /// Who holds a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +102,9 @@ impl Conflict {
 struct Owner {
     /// In the order in which it took them.
     keys: Vec<Bytes>,
-    ranges: usize,
+    /// Its entries in `Locks::ranges`.
+    ranges: Vec<(Span, Holder)>,
+    has_bulk: bool,
     /// Its entries in `Locks::leased`.
     leased: Vec<Span>,
     has_written: bool,
@@ -99,18 +137,27 @@ impl Owner {
 #[derive(Debug, Default)]
 pub struct Locks {
     keys: BTreeMap<Bytes, Vec<Holder>>,
-    ranges: Vec<(Span, Holder)>,
-    leased: LeasedRanges,
+    ranges: RangeIndex,
+    bulk: BulkLocks,
+    leased: DisjointRanges,
     /// The owners with a written key. Without any, a read skips the many leases of a key.
     writers: usize,
     owners: foldhash::HashMap<TxnId, Owner>,
-    /// Spans held by all owners together.
+    /// The single locks of all owners together.
     count: usize,
     /// Stays of owners so far.
     epochs: u64,
+    limits: LockLimits,
 }
 
 impl Locks {
+    pub fn new(limits: LockLimits) -> Self {
+        Self {
+            limits,
+            ..Self::default()
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.owners.is_empty()
     }
@@ -143,25 +190,35 @@ impl Locks {
     /// The first lock that a write of `key` by the partition's own transaction meets, apart from the
     /// leases `kept`.
     pub fn write_conflict(&self, key: &[u8], mode: LockMode, kept: &[TxnId]) -> Option<TxnId> {
-        let meets = |holder: &&Holder| holder.mode.conflicts(mode) && !kept.contains(&holder.txn);
+        let meets = |holder: &Holder| holder.mode.conflicts(mode) && !kept.contains(&holder.txn);
+        self.holder_of(key, meets)
+    }
+
+    /// An owner whose lock on `key`, or around it, is `such`.
+    fn holder_of(&self, key: &[u8], such: impl Fn(&Holder) -> bool) -> Option<TxnId> {
         let of_key = self.keys.get(key).into_iter().flatten();
-        let around = self.ranges.iter().filter(|(span, _)| span.contains(key));
-        let of_ranges = around.map(|(_, holder)| holder);
-        let found = (of_key.chain(of_ranges).chain(self.leased.around(key))).find(meets);
-        found.map(|holder| holder.txn)
+        let mut all = of_key
+            .chain(self.ranges.around(key))
+            .chain(self.leased.around(key));
+        let found = all.find(|holder| such(holder));
+        found
+            .or_else(|| self.bulk.find(key, &such))
+            .map(|holder| holder.txn)
     }
 
     /// A prepared write of `key`, or a claim on it that is not among `kept`.
     pub fn read_conflict(&self, key: &[u8], kept: &[TxnId]) -> Option<TxnId> {
-        let of_key = (self.writers > 0).then(|| self.keys.get(key));
-        let around = self
-            .ranges
-            .iter()
-            .filter(|(span, by)| by.written && span.contains(key));
-        let claims = self.leased.around(key).iter().take_while(|by| by.written);
-        let all = of_key.flatten().into_iter().flatten();
-        let mut all = all.chain(around.map(|(_, by)| by)).chain(claims);
-        let found = all.find(|holder| holder.written && !kept.contains(&holder.txn));
+        let meets = |holder: &Holder| holder.written && !kept.contains(&holder.txn);
+        let mut claims = self.leased.around(key).iter().take_while(|by| by.written);
+        let claim = claims.find(|holder| meets(holder));
+        if self.writers == 0 {
+            return claim.map(|holder| holder.txn);
+        }
+        let of_key = self.keys.get(key).into_iter().flatten();
+        let single = of_key
+            .chain(self.ranges.around(key))
+            .find(|holder| meets(holder));
+        let found = single.or(claim).or_else(|| self.bulk.find(key, meets));
         found.map(|holder| holder.txn)
     }
 
@@ -172,14 +229,11 @@ impl Locks {
 
     /// True if some lock that has to do with `span` is such a one.
     pub fn any(&self, span: &Span, such: impl Fn(&Holder) -> bool) -> bool {
-        if !span.is_key() {
-            return self.of_keys(span).chain(self.of_ranges(span)).any(such);
+        if span.is_key() {
+            return self.holder_of(&span.from, such).is_some();
         }
-        let key = &span.from[..];
-        let around = |(range, holder): &(Span, Holder)| range.contains(key) && such(holder);
-        (self.keys.get(key)).is_some_and(|holders| holders.iter().any(&such))
-            || self.ranges.iter().any(around)
-            || self.leased.around(key).iter().any(&such)
+        self.of_keys(span).chain(self.of_ranges(span)).any(&such)
+            || self.bulk.overlapping(span, such).next().is_some()
     }
 
     /// True if no other owner's lock conflicts with one of `mode` on `span`.
@@ -192,12 +246,13 @@ impl Locks {
     /// Who holds a lock that has to do with `span`; perhaps named more than once.
     pub fn holders(&self, span: &Span) -> Vec<TxnId> {
         let all = self.of_keys(span).chain(self.of_ranges(span));
+        let all = all.chain(self.bulk.overlapping(span, |_| true));
         all.map(|holder| holder.txn).collect()
     }
 
     fn of_ranges<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = &'a Holder> {
-        let ranges = self.ranges.iter().filter(|(range, _)| range.overlaps(span));
-        (ranges.map(|(_, holder)| holder)).chain(self.leased.overlapping(span))
+        let ranges = self.ranges.overlapping(span);
+        ranges.chain(self.leased.overlapping(span))
     }
 
     /// Who holds `span`, if that is a key, or keys in it.
@@ -234,6 +289,9 @@ impl Locks {
         };
         self.of_keys(span).for_each(|holder| note(holder, true));
         self.of_ranges(span).for_each(|holder| note(holder, false));
+        self.bulk
+            .overlapping(span, &meets)
+            .for_each(|holder| note(holder, true));
         // One entry for each owner, with its lock on a row if it has one.
         found.sort_by_key(|conflict| (conflict.txn, !conflict.on_row));
         found.dedup_by_key(|conflict| conflict.txn);
@@ -263,14 +321,56 @@ impl Locks {
     ) {
         for (span, mode) in spans {
             self.enter_subtransaction(txn, requester.subtransaction);
-            if !self.covers(txn, &span, mode) {
-                self.acquire(txn, span, mode, now_us);
-            }
+            self.grant_one(txn, span, mode, now_us);
         }
         if let Some(owner) = self.owners.get_mut(&txn) {
             owner.heard_us = owner.heard_us.max(now_us);
             owner.requester = requester;
+            if owner.has_bulk {
+                self.escalate(txn);
+            }
         }
+    }
+
+    fn grant_one(&mut self, txn: TxnId, span: Span, mode: LockMode, now_us: u64) {
+        if self.covers(txn, &span, mode) {
+            return;
+        }
+        let is_single = self.count_of(txn) < self.limits.singles
+            || (span.is_key() && self.single_mode_of(txn, &span.from).is_some());
+        let index = if is_single {
+            None
+        } else {
+            bulk::index_of(&span)
+        };
+        let Some(index) = index else {
+            return self.acquire(txn, span, mode, now_us);
+        };
+        let owner = Owner::of(&mut self.owners, &mut self.epochs, txn);
+        owner.has_bulk = true;
+        let holder = Holder {
+            txn,
+            mode,
+            written: false,
+            subtransaction: owner.savepoints.newest,
+        };
+        self.bulk.insert(index, span, holder);
+    }
+
+    /// The most single locks that a grant of `spans` adds.
+    pub fn singles_for(&self, txn: TxnId, spans: &[Span]) -> usize {
+        let left = self.limits.singles.saturating_sub(self.count_of(txn));
+        if spans.len() <= left {
+            return spans.len();
+        }
+        let others = spans.iter().filter(|span| bulk::index_of(span).is_none());
+        spans.len().min(left + others.count())
+    }
+
+    /// The memory of the bulk locks of `txn`.
+    pub fn bulk_bytes_of(&self, txn: TxnId) -> usize {
+        let owner = self.owners.get(&txn).filter(|owner| owner.has_bulk);
+        owner.map_or(0, |_| self.bulk.bytes(|holder| holder.txn == txn))
     }
 
     pub fn pid(&self, txn: TxnId) -> i32 {
@@ -283,7 +383,10 @@ impl Locks {
             .keys
             .iter()
             .flat_map(|(key, holders)| holders.iter().map(move |h| (Span::key(key.clone()), h)));
-        let ranges = self.ranges.iter().map(|(span, h)| (span.clone(), h));
+        let ranges = self.owners.values().flat_map(|owner| &owner.ranges);
+        let mut ranges: Vec<_> = ranges.map(|(span, h)| (span.clone(), h)).collect();
+        ranges.sort_by_key(|(_, holder)| holder.txn);
+        ranges.extend(self.bulk.bounds());
         let (mut listed, mut held) = (BTreeSet::new(), Vec::new());
         for (span, holder) in keys.chain(ranges) {
             let table = (locked_table(&span.from), user_table_of(&span.from));
@@ -309,7 +412,7 @@ impl Locks {
         self.hold(txn, span, LockMode::Update, true, now_us);
     }
 
-    /// True if a lease may lock the range: see [`LeasedRanges::admits`].
+    /// True if a lease may lock the range: see [`DisjointRanges::admits`].
     pub fn admits_leased(&self, range: &Span) -> bool {
         self.leased.admits(range)
     }
@@ -368,71 +471,53 @@ impl Locks {
             holders.push(holder);
             owner.keys.push(span.from);
         } else {
-            let mut mine = self.ranges.iter_mut().filter(|(_, held)| held.txn == txn);
-            if mine.any(|(held, by)| take_in(held, by, &span, holder)) {
+            let is_enough = |by: &Holder| by.txn == txn && by.mode >= mode && by.written >= written;
+            if span.from >= span.to || self.ranges.covering(&span).any(is_enough) {
                 return;
             }
-            self.ranges.push((span, holder));
-            owner.ranges += 1;
+            for held in owner.ranges.iter_mut().rev().take(MERGED_RANGES_MAX) {
+                if let Some((range, by)) = merged(&held.0, held.1, &span, holder) {
+                    self.ranges.remove(&held.0, held.1);
+                    self.ranges.insert(range.clone(), by);
+                    *held = (range, by);
+                    return;
+                }
+            }
+            self.ranges.insert(span.clone(), holder);
+            owner.ranges.push((span, holder));
         }
         self.count += 1;
     }
 
-    /// True if a range lock of `txn` makes a lock of `mode` on `span` unnecessary.
+    /// True if a range lock or a bulk lock of `txn` makes a lock of `mode` on `span` unnecessary.
     pub fn covers(&self, txn: TxnId, span: &Span, mode: LockMode) -> bool {
-        let has_ranges =
-            !self.ranges.is_empty() && self.owners.get(&txn).is_some_and(|owner| owner.ranges > 0);
-        let covers = |(range, holder): &(Span, Holder)| {
-            holder.txn == txn && holder.mode >= mode && is_within(span, range)
-        };
-        has_ranges && self.ranges.iter().any(covers)
+        let is_enough = |holder: &Holder| holder.txn == txn && holder.mode >= mode;
+        self.bulk.covers(span, is_enough) || self.ranges.covering(span).any(is_enough)
     }
 
-    /// Drops the locks of `txn` that a lock of `mode` on `range` will cover. The caller takes that
-    /// lock next, so no waiter may run in between. A rollback to a savepoint cannot undo this, so
-    /// it is left out after a savepoint unless the owner has more than `few` locks.
-    pub fn absorb(&mut self, txn: TxnId, range: &Span, mode: LockMode, few: usize) {
-        let Some(owner) = self.owners.get_mut(&txn) else {
-            return;
-        };
-        let is_covered =
-            |holder: &Holder| holder.txn == txn && holder.mode <= mode && !holder.written;
-        let (before, all_ranges) = (owner.keys.len() + owner.ranges, self.ranges.len());
-        if owner.savepoints.newest > 0 && before <= few {
-            return;
-        }
-        owner.keys.retain(|key| {
-            let Some(holders) = self.keys.get_mut(key).filter(|_| range.contains(key)) else {
-                return true;
-            };
-            holders.retain(|holder| !is_covered(holder));
-            let is_kept = holders.iter().any(|holder| holder.txn == txn);
-            if holders.is_empty() {
-                self.keys.remove(key);
-            }
-            is_kept
-        });
-        self.ranges
-            .retain(|(span, holder)| !(is_covered(holder) && is_within(span, range)));
-        owner.ranges -= all_ranges - self.ranges.len();
-        let absorbed = before - (owner.keys.len() + owner.ranges);
-        self.count -= absorbed;
-        if absorbed > 0 {
-            owner.savepoints.pin();
-        }
-    }
-
-    /// Locks of one owner.
+    /// The single locks of one owner.
     pub fn count_of(&self, txn: TxnId) -> usize {
         let owner = self.owners.get(&txn);
-        owner.map_or(0, |owner| owner.keys.len() + owner.ranges)
+        owner.map_or(0, |owner| owner.keys.len() + owner.ranges.len())
     }
 
-    /// How the owner has locked a key, if it has.
-    pub fn mode_of(&self, txn: TxnId, key: &[u8]) -> Option<LockMode> {
+    fn single_mode_of(&self, txn: TxnId, key: &[u8]) -> Option<LockMode> {
         let mut holders = self.keys.get(key).into_iter().flatten();
-        let own = holders.find(|holder| holder.txn == txn);
-        own.map(|holder| holder.mode)
+        holders
+            .find(|holder| holder.txn == txn)
+            .map(|holder| holder.mode)
+    }
+
+    /// How the owner has locked a key, by itself or in bulk.
+    pub fn mode_of(&self, txn: TxnId, key: &[u8]) -> Option<LockMode> {
+        let mut mode = self.single_mode_of(txn, key);
+        while let Some(stronger) = self
+            .bulk
+            .find(key, |by| by.txn == txn && Some(by.mode) > mode)
+        {
+            mode = Some(stronger.mode);
+        }
+        mode
     }
 
     /// From now on the owner keeps its locks until it is settled.
@@ -440,7 +525,7 @@ impl Locks {
         Owner::of(&mut self.owners, &mut self.epochs, txn).prepared = true;
     }
 
-    /// Everything an owner holds.
+    /// The single locks of an owner.
     pub fn held(&self, txn: TxnId) -> Vec<(Span, LockMode)> {
         let Some(owner) = self.owners.get(&txn) else {
             return Vec::new();
@@ -450,8 +535,10 @@ impl Locks {
             let holder = holders.find(|holder| holder.txn == txn)?;
             Some((Span::key(key.clone()), holder.mode))
         };
-        let ranges = self.ranges.iter().filter(|(_, holder)| holder.txn == txn);
-        let ranges = ranges.map(|(span, holder)| (span.clone(), holder.mode));
+        let ranges = owner
+            .ranges
+            .iter()
+            .map(|(span, holder)| (span.clone(), holder.mode));
         owner.keys.iter().filter_map(of_key).chain(ranges).collect()
     }
 
@@ -460,10 +547,11 @@ impl Locks {
         let Some(owner) = self.owners.remove(&txn) else {
             return false;
         };
-        self.count -= owner.keys.len() + owner.ranges + owner.leased.len();
+        self.count -= owner.keys.len() + owner.ranges.len() + owner.leased.len();
         self.writers -= usize::from(owner.has_written);
+        let is_owner = |holder: &Holder| holder.txn == txn;
         for range in &owner.leased {
-            self.leased.remove(&range.from, txn);
+            self.leased.remove(range, is_owner);
         }
         for key in owner.keys {
             if let Entry::Occupied(mut holders) = self.keys.entry(key) {
@@ -473,8 +561,11 @@ impl Locks {
                 }
             }
         }
-        if owner.ranges > 0 {
-            self.ranges.retain(|(_, holder)| holder.txn != txn);
+        for (range, holder) in &owner.ranges {
+            self.ranges.remove(range, *holder);
+        }
+        if owner.has_bulk {
+            self.bulk.remove(is_owner);
         }
         true
     }
@@ -506,41 +597,48 @@ impl Locks {
     }
 }
 
-/// True if the owner's lock on the range `held` is all that one on `span` would add, or became so.
-fn take_in(held: &mut Span, by: &mut Holder, span: &Span, more: Holder) -> bool {
+/// Removes the holder of `key` that is `such`. False if there is none.
+fn remove_holder(
+    keys: &mut BTreeMap<Bytes, Vec<Holder>>,
+    key: &[u8],
+    such: impl Fn(&Holder) -> bool,
+) -> bool {
+    let Some(holders) = keys.get_mut(key) else {
+        return false;
+    };
+    let is_removed = holders.extract_if(.., |holder| such(holder)).count() > 0;
+    if holders.is_empty() {
+        keys.remove(key);
+    }
+    is_removed
+}
+
+/// The one lock that stands for two range locks of an owner, if there is one.
+fn merged(held: &Span, by: Holder, span: &Span, more: Holder) -> Option<(Span, Holder)> {
     // The locks of two subtransactions stay apart, so that the later one can be released.
     let is_peer = by.subtransaction == more.subtransaction;
     if held == span && is_peer {
-        by.mode = by.mode.max(more.mode);
-        by.written |= more.written;
-        return true;
-    }
-    let (within, alike) = (
-        held.from <= span.from && span.to <= held.to,
-        is_peer && (by.mode, by.written) == (more.mode, more.written),
-    );
-    if within && by.mode >= more.mode && by.written >= more.written {
-        return true;
+        let stronger = Holder {
+            mode: by.mode.max(more.mode),
+            written: by.written || more.written,
+            ..by
+        };
+        return Some((span.clone(), stronger));
     }
     let touch = held.from <= span.to && span.from <= held.to;
-    if alike && touch {
+    (by == more && touch).then(|| {
         let from = (&held.from).min(&span.from).clone();
         let to = (&held.to).max(&span.to).clone();
-        *held = Span { from, to };
-    }
-    alike && touch
-}
-
-fn is_within(span: &Span, range: &Span) -> bool {
-    range.contains(&span.from) && (span.is_key() || span.to <= range.to)
+        (Span { from, to }, by)
+    })
 }
 
 /// `max` is the configuration's `locks_max`.
 pub fn too_many_locks(max: usize) -> Error {
     Error::limit_exceeded(format!(
-        "a transaction that locks more than {max} rows of a partition"
+        "a transaction whose locks in one partition take more memory than locks_max = {max} allows"
     ))
-    .hint("change fewer rows in one transaction, or raise locks_max")
+    .hint("take fewer locks in one transaction, or raise locks_max")
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 
 pub mod apply;
 pub mod apply_queue;
+pub mod attached;
 mod batch;
 pub(crate) mod change_log;
 mod changes;
@@ -20,7 +21,6 @@ mod executor;
 mod fence;
 mod in_doubt;
 mod journal;
-mod leased_ranges;
 mod leases;
 mod lines;
 mod locks;
@@ -35,6 +35,7 @@ pub mod records;
 mod replica;
 mod runs;
 mod sessions;
+mod staging;
 mod standing;
 pub mod waits;
 mod watched_prefixes;
@@ -48,7 +49,7 @@ pub use kernel_base::transaction::{
     Transaction, TxnEnv, Wait,
 };
 pub use kernel_base::unsent::{Taken, Unsent};
-pub use locks::too_many_locks;
+pub use locks::LockLimits;
 pub(crate) use overlay::base::count_search;
 pub use overlay::view::TxnView;
 pub(crate) use overlay::view::span_read;

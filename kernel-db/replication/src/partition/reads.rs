@@ -7,7 +7,6 @@ use bytes::Bytes;
 
 use super::replica::Output;
 use crate::raft::Lease;
-use crate::txn::busy::BusyTables;
 use kernel_base::error::{Error, Result};
 
 /// An answer that waits.
@@ -19,7 +18,7 @@ pub enum Answer {
         resolved_ts: u64,
     },
     /// The latest committed timestamp at the time of the answer.
-    SnapshotTs { id: u64, busy: BusyTables },
+    SnapshotTs { id: u64 },
 }
 
 impl Answer {
@@ -127,9 +126,9 @@ impl Reads {
                         ts: committed_ts.max(resolved_ts),
                     });
                 }
-                Answer::SnapshotTs { id, busy } => out.push(Output::SnapshotTs {
+                Answer::SnapshotTs { id } => out.push(Output::SnapshotTs {
                     id,
-                    result: Ok((committed_ts, busy)),
+                    result: Ok(committed_ts),
                 }),
             }
         }
@@ -145,7 +144,7 @@ impl Reads {
                     result: Err(error.clone()),
                     ts: 0,
                 },
-                Answer::SnapshotTs { id, .. } => Output::SnapshotTs {
+                Answer::SnapshotTs { id } => Output::SnapshotTs {
                     id,
                     result: Err(error.clone()),
                 },

@@ -9,7 +9,8 @@ use prost::Message;
 
 use crate::txn::messages::{Span, TxnId, Write};
 use kernel_base::error::{Error, Result};
-use kernel_storage::{StateStore, UNVERSIONED_TABLE_ID, Versioned};
+use kernel_base::transaction::Scan;
+use kernel_storage::{Reading, StateStore, UNVERSIONED_TABLE_ID, Versioned};
 
 /// Table number of the records: below the catalogue's first, and none of its own tables'. It has no history.
 pub const RECORDS_TABLE_ID: u32 = UNVERSIONED_TABLE_ID;
@@ -24,6 +25,7 @@ const HEARD: u8 = 7;
 const COPY_CURSOR: u8 = 8;
 const PARTNERS: u8 = 9;
 const SESSION_LOCKS: u8 = 10;
+const ATTACHED: u8 = 11;
 /// Begins the keys of [`super::partners`].
 pub(super) const PARTNERS_PREFIX: &[u8] = &[0, 0, 0, RECORDS_TABLE_ID as u8, PARTNERS];
 
@@ -57,6 +59,19 @@ pub struct PreparedRecord {
     /// The places of the writes whose value is a patch, in ascending order.
     #[prost(uint32, repeated, tag = "6")]
     pub patched: Vec<u32>,
+    /// Present if it has sent chunks before its prepare.
+    #[prost(message, optional, tag = "7")]
+    pub chunks: Option<ChunkSummary>,
+}
+
+/// What the chunks of a transaction hold.
+#[derive(Clone, PartialEq, Message)]
+pub struct ChunkSummary {
+    /// The users' tables that they write.
+    #[prost(uint32, repeated, tag = "1")]
+    pub tables: Vec<u32>,
+    #[prost(bool, tag = "2")]
+    pub has_links: bool,
 }
 
 /// A decision. The row's own timestamp is that of the decision: the commit timestamp, if it is one to commit.
@@ -95,8 +110,53 @@ pub fn staged_key(txn: TxnId, key: &[u8]) -> Bytes {
 }
 
 /// Where a chunk of writes is staged. No staged write has a key in table 0.
-pub fn chunk_key(txn: TxnId, number: u64) -> Bytes {
-    staged_key(txn, &[&[0; 4][..], &number.to_be_bytes()].concat())
+/// A chunk's name is its last key, or in protocol 15 its number.
+pub fn chunk_key(txn: TxnId, name: &[u8]) -> Bytes {
+    staged_key(txn, &[&[0; 4][..], name].concat())
+}
+
+/// The keys of all chunks of `txn`.
+pub fn chunk_range(txn: TxnId) -> Span {
+    Span::range(chunk_key(txn, &[]), staged_key(txn, &[0, 0, 0, 1]))
+}
+
+/// The transactions that have staged rows.
+pub fn stagers<S: StateStore>(store: &S) -> Result<Vec<TxnId>> {
+    let mut txns = Vec::new();
+    let mut from = Bytes::from(of_kind(STAGED));
+    let end = of_kind(STAGED + 1);
+    loop {
+        let mut rows = Vec::new();
+        store.scan_as(
+            Scan::forward(&from, &end, 1, None),
+            Reading::current(true),
+            &mut rows,
+        )?;
+        let Some((key, _)) = rows.pop() else {
+            return Ok(txns);
+        };
+        let txn = txn_of(&key).ok_or_else(|| Error::internal("a staged row's key is damaged"))?;
+        txns.push(txn);
+        from = staged_range(txn, None).1;
+    }
+}
+
+/// The row that lists the attached transactions ([`super::attached`]).
+pub fn attached_key() -> Bytes {
+    of_kind(ATTACHED).into()
+}
+
+/// The transaction that a record belongs to.
+pub fn txn_of(key: &[u8]) -> Option<TxnId> {
+    let mut fields = key
+        .strip_prefix(&RECORDS_TABLE_ID.to_be_bytes())?
+        .get(1..)?;
+    let mut field = || fields.try_get_u64().ok();
+    Some(TxnId {
+        start: field()?,
+        node: field()?,
+        number: field()?,
+    })
 }
 
 /// True for the key of a staged chunk.
@@ -206,14 +266,8 @@ pub fn load<S: StateStore>(store: &S) -> Result<Vec<(TxnId, u64, Record)>> {
 
 fn decode((key, row): (Bytes, Versioned)) -> Result<(TxnId, u64, Record)> {
     let malformed = |error| Error::internal(format!("a transaction record is damaged: {error}"));
-    if key.len() != PREFIX {
+    let Some(txn) = txn_of(&key).filter(|_| key.len() == PREFIX) else {
         return Err(Error::internal("a transaction record's key is damaged"));
-    }
-    let mut fields = key.slice(5..);
-    let txn = TxnId {
-        start: fields.get_u64(),
-        node: fields.get_u64(),
-        number: fields.get_u64(),
     };
     let record = match key[4] {
         PREPARED => Record::Prepared(PreparedRecord::decode(row.value).map_err(malformed)?),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::busy::{BusyTables, LargeCommits};
+use super::LargeCommits;
 use super::messages::Refusal;
 use super::shipping::Leader;
 use crate::partition::Now;
@@ -70,14 +70,10 @@ pub trait LocalLeader {
     fn run(&mut self, now: Now, statement: &mut dyn FnMut(&mut dyn Leader)) -> Option<bool>;
 
     /// The response to `Input::SnapshotTs`, unless that would wait.
-    fn latest_ts(&mut self, now: Now, large: LargeCommits) -> Option<(u64, BusyTables)>;
+    fn latest_ts(&mut self, now: Now, large: LargeCommits) -> Option<u64>;
 
     /// The response to `Input::SnapshotAt` with the state to read, unless that would wait.
-    fn promise(
-        &mut self,
-        ts: u64,
-        large: LargeCommits,
-    ) -> Option<(Arc<dyn StateSnapshot>, BusyTables)>;
+    fn promise(&mut self, ts: u64, large: LargeCommits) -> Option<Arc<dyn StateSnapshot>>;
 
     /// Promises that later commits are above `ts`.
     fn confirm(&mut self, now: Now, ts: u64) -> Confirmation;

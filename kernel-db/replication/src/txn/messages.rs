@@ -10,6 +10,8 @@
 //!    with the highest timestamp; then `Settle` at the others and `Forget` at the coordinator, in the background: the client is
 //!    answered at `Committed`. If a prepare failed: `Settle` with no timestamp everywhere.
 //!
+//! A large transaction sends its writes by `Append` before step 3, and repeats `Settle` until nothing is left.
+//!
 //! To go back to an earlier time (`Part::staged`): `Lock` the whole range everywhere, `Prepare` everywhere, so that the locks
 //! outlive leaders, `Stage` until nothing is left, `Commit` at a coordinator without a part, `Settle` until nothing is left.
 //!
@@ -169,6 +171,9 @@ pub struct Read {
     pub accepts_heads: bool,
     #[prost(message, optional, boxed, tag = "11")]
     pub kept: Option<Box<KeptLeases>>,
+    /// More ranges to read in the same way. The leader serves as many as fit into its response.
+    #[prost(message, repeated, tag = "12")]
+    pub further: Vec<Span>,
 }
 
 /// A new row, or without value a deletion.
@@ -226,6 +231,9 @@ pub struct Part {
     pub waits_for_readers: bool,
     #[prost(message, optional, boxed, tag = "11")]
     pub kept: Option<Box<KeptLeases>>,
+    /// It also writes the chunks that were appended with this `Append::set`. 0: none.
+    #[prost(uint32, tag = "12")]
+    pub chunk_set: u32,
 }
 
 /// Makes a part durable and certain to be able to commit. Waits for read leases and as `Part::waits_for_readers`
@@ -444,6 +452,9 @@ pub struct Rows {
     /// As in `Locked`.
     #[prost(uint64, tag = "6")]
     pub schema_version: u64,
+    /// The number of rows of each range of `Read::further` that was served. Those rows come last.
+    #[prost(uint32, repeated, tag = "7")]
+    pub further: Vec<u32>,
 }
 
 /// Rows of a table or of an index.

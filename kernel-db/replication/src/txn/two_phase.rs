@@ -53,16 +53,21 @@ impl TwoPhase {
         mut parts: BTreeMap<u32, Part>,
         deadline_ts: u64,
     ) -> Self {
-        for part in parts.values_mut() {
-            part.deadline_ts = deadline_ts;
-        }
-        let part = parts.remove(&coordinator).unwrap_or_else(|| Part {
+        let part = parts.remove(&coordinator).unwrap_or_default();
+        let decisive = Part {
             txn,
             deadline_ts,
-            ..Part::default()
-        });
+            ..part
+        };
+        Self::prepare_all(coordinator, parts, decisive)
+    }
+
+    /// For a large transaction. All of `parts` are prepared, also the coordinator's own, and only
+    /// `decisive` goes with the decision.
+    pub fn prepare_all(coordinator: u32, parts: BTreeMap<u32, Part>, decisive: Part) -> Self {
         let others: Vec<u32> = parts.keys().copied().collect();
-        let prepare = |(group, part)| {
+        let prepare = |(group, mut part): (u32, Part)| {
+            part.deadline_ts = decisive.deadline_ts;
             (
                 group,
                 Work::Prepare(Prepare {
@@ -73,51 +78,12 @@ impl TwoPhase {
             )
         };
         Self {
-            txn,
+            txn: decisive.txn,
             coordinator,
-            deadline_ts,
+            deadline_ts: decisive.deadline_ts,
             prepares: parts.into_iter().map(prepare).collect(),
             commit: Some(Commit {
-                part,
-                others: others.clone(),
-                ..Commit::default()
-            }),
-            others,
-            lost: None,
-        }
-    }
-
-    /// For a large transaction. Every part is prepared as a staged one, also the coordinator's own.
-    pub fn staged(
-        txn: TxnId,
-        coordinator: u32,
-        parts: BTreeMap<u32, Part>,
-        deadline_ts: u64,
-    ) -> Self {
-        let staged = |part| Part {
-            txn,
-            deadline_ts,
-            staged: true,
-            ..part
-        };
-        let others: Vec<u32> = parts.keys().copied().collect();
-        let prepare = |(group, part)| {
-            (
-                group,
-                Work::Prepare(Prepare {
-                    part: staged(part),
-                    coordinator,
-                    local_to: 0,
-                }),
-            )
-        };
-        Self {
-            txn,
-            coordinator,
-            deadline_ts,
-            prepares: parts.into_iter().map(prepare).collect(),
-            commit: Some(Commit {
-                part: staged(Part::default()),
+                part: decisive,
                 others: others.clone(),
                 ..Commit::default()
             }),

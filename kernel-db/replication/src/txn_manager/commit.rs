@@ -12,7 +12,8 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use super::drive::Work;
 use super::holds::Holds;
 use super::known::View;
-use super::{TxnManager, is_routing, unexpected};
+use super::large::LargeCommit;
+use super::{Bounds, TxnManager, is_routing, unexpected};
 use crate::txn::lock_epochs::{lost, still_there};
 use crate::txn::messages::{
     self, Answer, Forget, Guard, LookUp, Part, Settle, TxnId, Work as Message, Write,
@@ -22,7 +23,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::fingerprint::Fingerprint;
 
 /// From the start of the commit to the time after which the coordinator refuses it.
-const DECIDE_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const DECIDE_WITHIN: Duration = Duration::from_secs(10);
 /// How long the gateway drives what is decided; then the partitions do.
 const SETTLE_WITHIN: Duration = Duration::from_secs(20);
 
@@ -58,6 +59,7 @@ impl TxnManager {
         work: &'a Work,
         guards: &'a [Guard],
         record: Option<Recorded>,
+        bounds: &'a Bounds,
     ) -> LocalBoxFuture<'a, Result<Ended>> {
         Box::pin(async move {
             if holds.lost.get() || work.lost {
@@ -74,10 +76,19 @@ impl TxnManager {
             if !wrote && record.is_none() {
                 return Ok(Ended::Committed(0));
             }
-            let mut parts = parts(holds, work, wrote)?;
-            if work.buffer.is_large() {
-                return Box::pin(self.commit_large(holds, work.staged_chunks(), parts, record))
-                    .await;
+            let is_staged = work.needs_staging();
+            let mut parts = parts(holds, work, wrote, is_staged)?;
+            if is_staged {
+                let is_sent = Box::pin(self.send_writes(holds, work, bounds)).await?;
+                let unsent = (!is_sent).then(|| work.chunks(false));
+                let large = LargeCommit {
+                    chunks: Box::new(unsent.into_iter().flatten()),
+                    tables: work.buffer.tables().map(|(table, _)| table).collect(),
+                    parts,
+                    guards,
+                    record,
+                };
+                return Box::pin(self.commit_large(holds, large, bounds)).await;
             }
             let coordinator = match &record {
                 Some(record) => record.home,
@@ -175,7 +186,7 @@ impl TxnManager {
 
     /// One that is led from here, and of those the partition with the most bytes to write: its part costs no round of its own,
     /// and is in the log once.
-    fn coordinator(&self, parts: &BTreeMap<u32, Part>) -> u32 {
+    pub(super) fn coordinator(&self, parts: &BTreeMap<u32, Part>) -> u32 {
         let weight = |(group, part): &(&u32, &Part)| {
             let bytes =
                 |write: &Write| write.key.len() + write.value.as_ref().map_or(0, Bytes::len);
@@ -267,17 +278,13 @@ impl TxnManager {
 }
 
 /// What the transaction comes to in each partition.
-fn parts(holds: &Holds, work: &Work, wrote: bool) -> Result<BTreeMap<u32, Part>> {
+fn parts(holds: &Holds, work: &Work, wrote: bool, is_staged: bool) -> Result<BTreeMap<u32, Part>> {
     let mut parts: BTreeMap<u32, Part> = BTreeMap::new();
-    let new = || Part {
-        txn: holds.id,
-        kept: holds.kept_leases.clone(),
-        ..Part::default()
-    };
+    let new = || holds.new_part();
     if wrote {
-        holds.epochs(|epochs| epochs.stamp(&mut parts, new));
+        holds.stamp(&mut parts);
     }
-    for (key, written) in work.direct_writes()? {
+    for (key, written) in work.direct_writes(is_staged)? {
         let part = parts.entry(written.group).or_insert_with(new);
         part.writes.push(Write {
             key,

@@ -16,7 +16,6 @@ use super::known::{Got, Known, Need, View};
 use super::owned::{Owned, OwnedRows};
 use super::store::{Rows, TxnStore};
 use super::{Config, Fresh, Overtime, SnapshotScans, TxnManager, gone, shipping};
-use crate::txn::busy::BusyTables;
 use crate::txn::messages::{KeptLeases, Write};
 use kernel_base::error::{Error, Restart, Result, caught};
 use kernel_base::lock_timeout::LockTimeout;
@@ -48,12 +47,6 @@ pub trait Body: Send + Sync + 'static {
     /// True if it sends rows before it ends. It may read any number of them.
     fn streams(&self) -> bool {
         false
-    }
-
-    /// Called before each run on a snapshot. A body that streams cannot start over later, so it
-    /// checks its tables against `busy` here.
-    fn enter_snapshot(&self, _busy: &BusyTables) -> Result<()> {
-        Ok(())
     }
 
     /// The group that probably has all its rows. Its leader may then run it (`shipping`).
@@ -141,9 +134,6 @@ impl<B: Body> Job<B> {
     fn run(&self, work: &mut Work, partitions: u32, budget: Budget) -> Result<B::Output> {
         let mark = work.buffer.mark();
         work.known.begin_run();
-        if let View::Snapshot(at) = &work.known.view {
-            self.body.enter_snapshot(&at.busy)?;
-        }
         let mut owned;
         let mut rows: &mut dyn Rows = &mut work.known;
         if !work.owned.is_empty() {
@@ -225,10 +215,6 @@ impl TxnManager {
         if ran.is_ok() && holds.failure.is_none() {
             let locked = self.lock_written_tables(holds, work, &job.bounds);
             holds.failure = locked.await.err();
-        }
-        if ran.is_ok() && holds.failure.is_none() && work.buffer.is_large() {
-            let owned = self.own_large_tables(holds, work, &job.bounds).await;
-            holds.failure = owned.err();
         }
         match holds.failure.take() {
             None => ran.map_err(Failure::Body),
@@ -407,7 +393,6 @@ impl TxnManager {
             Fresh {
                 ts: at.ts,
                 sources,
-                busy: at.busy.clone(),
                 open: at.open.clone(),
             },
             cancel,

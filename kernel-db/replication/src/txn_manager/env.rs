@@ -10,7 +10,7 @@ use futures::future::{Either, FutureExt, LocalBoxFuture, select};
 
 use super::{Bounds, Far, Fresh, Page, PageRequest, SnapshotScans, Source, TxnManager};
 use crate::partition::Now;
-use crate::txn::busy::{BusyTables, LargeCommits};
+use crate::txn::LargeCommits;
 use crate::txn::in_place::LocalLeader;
 use crate::txn::messages::{Answer, ChangedRow, OverlayRequest, OverlayResponse, Span, Work};
 use crate::txn::shipping::ShippedStatement;
@@ -82,12 +82,7 @@ pub trait Env {
     fn is_only_voter(&self, group: u32) -> bool;
 
     /// The latest commit timestamp of `group`.
-    fn latest_ts(
-        &self,
-        group: u32,
-        large: LargeCommits,
-        deadline: Instant,
-    ) -> Task<Result<(u64, BusyTables)>>;
+    fn latest_ts(&self, group: u32, large: LargeCommits, deadline: Instant) -> Task<Result<u64>>;
     /// Makes the leader of `group` promise to commit nothing at or below `ts` any more.
     fn promise(
         &self,
@@ -95,7 +90,7 @@ pub trait Env {
         ts: u64,
         large: LargeCommits,
         deadline: Instant,
-    ) -> Task<Result<(Source, BusyTables)>>;
+    ) -> Task<Result<Source>>;
     /// Reads rows of a snapshot from the replica that promised it.
     fn read_page(&self, far: Far, request: PageRequest) -> Task<Result<Page>>;
     /// This node's replica of `group`, which may lag.

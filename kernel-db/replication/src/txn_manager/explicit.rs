@@ -20,12 +20,12 @@ use futures::future::LocalBoxFuture;
 use super::drive::{Failure, Work};
 use super::fetch::lock_request;
 use super::holds::Holds;
-use super::known::{Got, Need, Snapshot, View};
+use super::known::{Need, Snapshot, View};
 use super::{Body, Bounds, Job, Owned, Recorded, TxnManager};
-use crate::txn::busy::LargeCommits;
+use crate::txn::LargeCommits;
 use crate::txn::messages::{Guard, Lock, LockMode, Requester, Span, WaitPolicy, Write};
 use crate::txn::two_phase::Ended;
-use kernel_base::error::{Restart, Result};
+use kernel_base::error::Result;
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::notifications::{self, Notification};
 use kernel_base::transaction::RowLock;
@@ -92,7 +92,6 @@ impl Explicit {
         let mark = self.work.buffer.mark();
         // A transaction without locks loses nothing by releasing those of this statement.
         self.holds.requester.restartable = !self.holds.has_any();
-        self.holds.large_commits = LargeCommits::Pass;
         let result = self.run_until_current(&job, isolation).await;
         self.holds.requester.restartable = false;
         match &result {
@@ -123,10 +122,6 @@ impl Explicit {
             let ran = manager.drive(&mut self.holds, &mut self.work, job, view);
             let error = match ran.await {
                 Ok(output) => return Ok(output),
-                Err(Failure::Body(error)) if error.is_restart(Restart::TableBusy) => {
-                    self.holds.large_commits = LargeCommits::Await;
-                    continue;
-                }
                 Err(Failure::Body(error)) => return Err(error),
                 Err(Failure::Fetch(error)) => error,
             };
@@ -149,12 +144,7 @@ impl Explicit {
 
     async fn view<B>(&mut self, job: &Job<B>, isolation: Isolation) -> Result<View> {
         let manager = &self.manager;
-        let large = self.holds.large_commits;
         if let Some(snapshot) = &mut self.snapshot {
-            if large == LargeCommits::Await && !snapshot.busy.is_empty() {
-                let completed = manager.complete(snapshot, job.bounds.deadline);
-                manager.within(&job.bounds, Box::pin(completed)).await?;
-            }
             snapshot.leave_event_loop(manager.config.node, manager.env.wall_us());
             return Ok(View::Snapshot(snapshot.clone()));
         }
@@ -162,7 +152,7 @@ impl Explicit {
             return Ok(View::Latest);
         }
         let groups: Vec<u32> = (1..=manager.partitions()).collect();
-        let fresh = manager.snapshot(&groups, large, job.bounds.deadline);
+        let fresh = manager.snapshot(&groups, LargeCommits::Pass, job.bounds.deadline);
         let snapshot = Snapshot {
             first_updater_wins: true,
             validated: isolation == Isolation::Serializable && !job.read_only,
@@ -269,12 +259,15 @@ impl Explicit {
         let Some(snapshot) = &self.snapshot else {
             return Ok(false);
         };
-        let view = View::Snapshot(snapshot.clone());
         let manager = &self.manager;
-        let locked =
-            manager.lock_whole_table(&self.holds, (table, LockMode::Update), &view, bounds);
-        let got = manager.within(bounds, Box::pin(locked)).await?;
-        Ok(matches!(got, Got::Owned { changed: true }))
+        let locked = manager.lock_whole_table(
+            &self.holds,
+            table,
+            LockMode::Update,
+            Some(snapshot.ts),
+            bounds,
+        );
+        manager.within(bounds, Box::pin(locked)).await
     }
 
     /// The next statement takes a new snapshot. No result of the old one may have been shown.
@@ -334,9 +327,9 @@ impl Explicit {
     ) -> LocalBoxFuture<'a, Result<Ended>> {
         Box::pin(async move {
             loop {
-                let ended = self
-                    .manager
-                    .commit(&self.holds, &self.work, guards, record.clone());
+                let ended =
+                    self.manager
+                        .commit(&self.holds, &self.work, guards, record.clone(), bounds);
                 match ended.await {
                     Err(error) if error.is_retry(sqlstate::SERIALIZATION_FAILURE) => {
                         if !self.relock(bounds).await {
@@ -351,8 +344,10 @@ impl Explicit {
     }
 
     /// The rest of `commit` after `lock_writes`. It can store the response to a request (I11).
-    pub async fn commit_locked(self, record: Option<Recorded>) -> Result<Ended> {
-        (self.manager.commit(&self.holds, &self.work, &[], record)).await
+    pub async fn commit_locked(self, record: Option<Recorded>, bounds: &Bounds) -> Result<Ended> {
+        self.manager
+            .commit(&self.holds, &self.work, &[], record, bounds)
+            .await
     }
 
     /// Locks the keys that were written without a lock, such as index entries. A commit does not
@@ -377,7 +372,7 @@ impl Explicit {
 
     async fn try_lock_writes(&mut self, bounds: &Bounds) -> Result<()> {
         let mut unlocked: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
-        for (key, written) in self.work.direct_writes()? {
+        for (key, written) in self.work.direct_writes(self.work.needs_staging())? {
             if !self.work.owned.contains(&key)
                 && !kernel_base::journal::is_journal_key(&key)
                 && !self.work.known.holds_exclusively(written.group, &key)

@@ -12,21 +12,21 @@ use futures::future::try_join_all;
 
 use super::env::before;
 use super::holds::Holds;
-use super::known::{Got, How, Need, Range, View};
-use super::store::Row;
-use super::{Bounds, PageRequest, TxnManager, is_routing, lock_timeout, rest, unexpected};
+use super::known::{Got, How, Need, View};
+use super::{Bounds, PageRequest, TxnManager, is_routing, lock_timeout, unexpected};
+use crate::txn::LargeCommits;
 use crate::txn::messages::{
-    Answer, Lock, LockMode, Locked, LockedRow, Read, Requester, Rows, WaitPolicy, Withdraw, Work,
-    user_table_of,
+    Answer, Lock, Locked, LockedRow, Read, Requester, Rows, Withdraw, Work, user_table_of,
 };
 use kernel_base::error::{Error, Restart, Result};
+use kernel_base::format::Format;
 use kernel_base::head;
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::RowLock;
 
 /// Keys of one lock request. The leader reads their rows on its event loop thread, so an unbounded
 /// request could delay heartbeats past the election timeout.
-const LOCK_KEYS_MAX: usize = 2048;
+pub(super) const LOCK_KEYS_MAX: usize = 2048;
 
 /// From so many keys on, the rows that a search has found are locked without being fetched again.
 const UNREAD_KEYS_MIN: usize = 256;
@@ -40,6 +40,14 @@ pub(super) fn changed_since() -> Error {
         sqlstate::SERIALIZATION_FAILURE,
         "a row changed after the statement's snapshot",
     )
+}
+
+/// A lock that is not waited for any longer is a result: the body may catch the error.
+fn refused(needs: &[Need], error: Error) -> Result<Vec<Got>> {
+    if error.sqlstate() != sqlstate::LOCK_NOT_AVAILABLE {
+        return Err(error);
+    }
+    Ok(needs.iter().map(|_| Got::Refused(error.clone())).collect())
 }
 
 /// A request that may be in a leader's queue. Dropping it withdraws the request, because a wait
@@ -91,43 +99,45 @@ impl TxnManager {
         })
     }
 
-    async fn fetch_all(
+    async fn fetch_all<'a>(
         self: &Rc<Self>,
         holds: &Holds,
         view: &View,
         scope: &[u32],
-        needs: &[Need],
+        needs: &'a [Need],
         bounds: &Bounds,
     ) -> Result<Vec<Got>> {
-        // A lock that is not waited for any longer is a result: the body may catch the error.
-        let or_refused = |got: Result<Got>| match got {
-            Err(error) if error.sqlstate() == sqlstate::LOCK_NOT_AVAILABLE => {
-                Ok(Got::Refused(error))
-            }
-            got => got,
-        };
         if let [_, _, ..] = needs
             && let Some(group) = needs.iter().find_map(Need::locking_group)
         {
             let tables = needs.iter().flat_map(Need::locked_keys);
             let tables = tables.filter_map(|key| user_table_of(key));
             if let Err(error) = self.lock_tables(holds, group, tables, bounds).await {
-                return needs
-                    .iter()
-                    .map(|_| or_refused(Err(error.clone())))
-                    .collect();
+                return refused(needs, error);
             }
         }
-        let one = |need| async move {
-            or_refused(self.fetch_one(holds, view, scope, need, bounds).await)
+        if !Format::AttachedChunks.is_active() {
+            Box::pin(self.lock_tables_of_many(holds, needs, bounds)).await?;
+        }
+        let together = |needs: &'a [Need]| async move {
+            let fetched = match needs {
+                [need] => self
+                    .fetch_one(holds, view, scope, need, bounds)
+                    .await
+                    .map(|got| vec![got]),
+                ranges => Box::pin(self.locked_ranges(holds, ranges, bounds)).await,
+            };
+            fetched.or_else(|error| refused(needs, error))
         };
+        let requests = needs.chunk_by(Need::travels_with);
         if holds.requester.restartable || !needs.iter().any(Need::waits_for_keys) {
-            return try_join_all(needs.iter().map(one)).await;
+            let all = try_join_all(requests.map(together)).await?;
+            return Ok(all.into_iter().flatten().collect());
         }
         // In the order of the partitions, so that two such statements do not deadlock.
         let mut all = Vec::with_capacity(needs.len());
-        for need in needs {
-            all.push(one(need).await?);
+        for needs in requests {
+            all.extend(together(needs).await?);
         }
         Ok(all)
     }
@@ -163,28 +173,34 @@ impl TxnManager {
                     self.snapshot_range(view.far(range.group)?, range, *limit, accepts_heads)
                         .await?
                 }
-                How::Newest(lock) => {
-                    (self.newest_range(holds, range, (*limit, accepts_heads), lock, bounds)).await?
+                How::Newest(_) => {
+                    self.newest_range(holds, range, *limit, accepts_heads, bounds)
+                        .await?
                 }
             }),
-            Need::Point { group, key } => Got::Point(
-                self.point(holds, view, (*group, key), accepts_heads, bounds)
-                    .await?,
-            ),
-            Need::Table { table, mode } => {
-                (self.lock_whole_table(holds, (*table, *mode), view, bounds)).await?
+            Need::Point { group, key } => {
+                match self
+                    .point(holds, view, (*group, key), accepts_heads, bounds)
+                    .await
+                {
+                    // The row is in an attached chunk.
+                    Err(error)
+                        if error.is_restart(Restart::TooLong) && matches!(view, View::Latest) =>
+                    {
+                        self.statement_snapshot(holds, scope, bounds).await?
+                    }
+                    row => Got::Point(row?),
+                }
             }
             Need::Snapshot if matches!(view, View::Newest { .. }) => {
                 let message = "the transaction scans too many rows to lock them";
                 return Err(Error::restart(Restart::TooLong, message));
             }
-            Need::Snapshot => {
-                self.await_last_holders(holds).await?;
-                Got::Snapshot(
-                    self.snapshot(scope, holds.large_commits, bounds.end())
-                        .await?,
-                )
+            Need::SendChunks(chunks) => {
+                Box::pin(self.send_early(holds, chunks)).await;
+                Got::Sent
             }
+            Need::Snapshot => self.statement_snapshot(holds, scope, bounds).await?,
             Need::BaseSources { branch, group } => {
                 Got::Sources(self.base_sources(*branch, *group, bounds.end()).await?)
             }
@@ -200,6 +216,17 @@ impl TxnManager {
             }
             Need::Counter(request) => Got::Counted(self.count(holds, request, bounds).await?),
         })
+    }
+
+    async fn statement_snapshot(
+        &self,
+        holds: &Holds,
+        scope: &[u32],
+        bounds: &Bounds,
+    ) -> Result<Got> {
+        self.await_last_holders(holds).await?;
+        let snapshot = self.snapshot(scope, LargeCommits::Pass, bounds.end());
+        Ok(Got::Snapshot(snapshot.await?))
     }
 
     async fn point(
@@ -273,11 +300,11 @@ impl TxnManager {
         work: &super::drive::Work,
         bounds: &Bounds,
     ) -> Result<()> {
-        for (table, writes) in work.buffer.tables() {
+        for (table, group) in work.buffer.tables() {
             if holds.has_table(table) || work.owned.has_table(table) {
                 continue;
             }
-            let locked = self.lock_tables(holds, writes.group, std::iter::once(table), bounds);
+            let locked = self.lock_tables(holds, group, std::iter::once(table), bounds);
             self.within(bounds, Box::pin(locked)).await?;
         }
         Ok(())
@@ -352,7 +379,7 @@ impl TxnManager {
         })
     }
 
-    async fn read(
+    pub(super) async fn read(
         self: &Rc<Self>,
         holds: &Holds,
         group: u32,
@@ -370,7 +397,13 @@ impl TxnManager {
             Answer::Rows(page) if page.keys.len() == page.values.len() => page,
             _ => return Err(unexpected(group)),
         };
-        if page.keys.len() > limit {
+        let further: usize = page.further.iter().map(|rows| *rows as usize).sum();
+        if page
+            .keys
+            .len()
+            .checked_sub(further)
+            .is_none_or(|first| first > limit)
+        {
             return Err(unexpected(group));
         }
         if locks && page.epoch > 0 {
@@ -389,7 +422,7 @@ impl TxnManager {
     }
 
     /// Sends a request that may wait in a lock queue, under `lock_timeout` and deadlock detection.
-    async fn request(
+    pub(super) async fn request(
         self: &Rc<Self>,
         holds: &Holds,
         group: u32,
@@ -463,41 +496,6 @@ impl TxnManager {
                 result => return result,
             }
         }
-    }
-
-    async fn newest_range(
-        self: &Rc<Self>,
-        holds: &Holds,
-        range: &Range,
-        (limit, accepts_heads): (usize, bool),
-        lock: Option<(LockMode, bool)>,
-        bounds: &Bounds,
-    ) -> Result<Vec<Row>> {
-        let wait = match lock {
-            Some((_, true)) => WaitPolicy::Yield,
-            _ => WaitPolicy::Wait,
-        };
-        let (mut from, mut to) = (range.from.clone(), range.to.clone());
-        let mut rows: Vec<Row> = Vec::new();
-        while from < to {
-            let read = Read {
-                from: from.clone(),
-                to: to.clone(),
-                reverse: range.reverse,
-                limit: u32::try_from(limit - rows.len()).unwrap_or(u32::MAX),
-                mode: lock.map(|(mode, _)| mode.into()),
-                wait: wait.into(),
-                accepts_heads,
-                ..Read::default()
-            };
-            let page = self.read(holds, range.group, read, bounds).await?;
-            rows.extend(page.keys.into_iter().zip(page.values));
-            match rows.last().filter(|_| page.more && rows.len() < limit) {
-                Some((last, _)) => (from, to) = rest(&from, &to, last, range.reverse),
-                None => break,
-            }
-        }
-        Ok(rows)
     }
 }
 

@@ -9,9 +9,9 @@ use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 
 use super::TxnManager;
-use crate::txn::busy::LargeCommits;
+use super::large::{SentChunks, WholeTables};
 use crate::txn::lock_epochs::{LockEpoch, LockEpochs, lost};
-use crate::txn::messages::{KeepAlive, KeptLeases, Release, Requester, TxnId, Work};
+use crate::txn::messages::{KeepAlive, KeptLeases, Part, Release, Requester, TxnId, Work};
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::Injection;
 use kernel_base::lock_timeout::LockTimeout;
@@ -45,8 +45,8 @@ pub(super) struct Holds {
     registry: Rc<Registry>,
     /// What its lock requests say about it.
     pub requester: Requester,
-    /// For the snapshots of the running statement.
-    pub large_commits: LargeCommits,
+    pub chunks: RefCell<SentChunks>,
+    pub whole_tables: RefCell<WholeTables>,
     pub kept_leases: Option<Box<KeptLeases>>,
     /// The `lock_timeout` of the last statement, if it has run on a thread.
     pub lock_timeout: Option<LockTimeout>,
@@ -103,7 +103,8 @@ impl Registry {
             },
             registry: Rc::clone(self),
             requester,
-            large_commits: LargeCommits::Await,
+            chunks: RefCell::default(),
+            whole_tables: RefCell::default(),
             kept_leases: None,
             lock_timeout: None,
             failure: None,
@@ -194,6 +195,20 @@ impl Holds {
             Some(epochs) => of(epochs),
             None => of(&LockEpochs::default()),
         }
+    }
+
+    /// A part without reads and writes.
+    pub fn new_part(&self) -> Part {
+        Part {
+            txn: self.id,
+            kept: self.kept_leases.clone(),
+            ..Part::default()
+        }
+    }
+
+    /// Gives each group that has granted locks a part, which commits only if they are still there.
+    pub fn stamp(&self, parts: &mut BTreeMap<u32, Part>) {
+        self.epochs(|epochs| epochs.stamp(parts, || self.new_part()));
     }
 
     /// True if it may hold locks: some were requested.

@@ -26,7 +26,7 @@ use super::holds::Holds;
 use super::known::{Snapshot, View};
 use super::{Body, Job, TxnManager, may_pass};
 use crate::partition::encode_outcome_for;
-use crate::txn::busy::LargeCommits;
+use crate::txn::LargeCommits;
 use crate::txn::messages::{Guard, LockMode, Requester};
 use crate::txn::two_phase::Ended;
 use kernel_base::error::{Class, Error, Restart, Result};
@@ -266,7 +266,7 @@ impl TxnManager {
         });
         let response = body.admit(output).map_err(Failed::Final)?;
         txn.harmless.set(false);
-        let committed = self.commit(holds, work, &guards, record).await;
+        let committed = self.commit(holds, work, &guards, record, &job.bounds).await;
         txn.harmless
             .set(matches!(&committed, Err(e) if e.class() != Class::Unknown));
         Ok(match committed? {
@@ -285,12 +285,14 @@ impl TxnManager {
         is_long: bool,
     ) -> Result<B::Output, Failure> {
         let groups: Vec<u32> = (1..=self.partitions()).collect();
-        let mut large = LargeCommits::Pass;
         let mut locked_ranges = Vec::new();
         let mark = work.buffer.mark();
         let runs_max = if is_long { LONG_RUNS_MAX } else { u32::MAX };
         for _ in 0..runs_max {
-            let fresh = self.within(&job.bounds, self.snapshot(&groups, large, job.bounds.end()));
+            let fresh = self.within(
+                &job.bounds,
+                self.snapshot(&groups, LargeCommits::Pass, job.bounds.end()),
+            );
             let snapshot = Snapshot {
                 validated: !(is_long && job.body.is_read_committed()),
                 ..fresh.await.map_err(Failure::Fetch)?
@@ -301,9 +303,6 @@ impl TxnManager {
                     if error.is_retry(sqlstate::SERIALIZATION_FAILURE)
                         && !holds.lost.get()
                         && !work.lost => {}
-                Err(Failure::Body(error)) if error.is_restart(Restart::TableBusy) => {
-                    large = LargeCommits::Await
-                }
                 Err(failure) => return Err(failure),
                 Ok(output) => {
                     // These locks are older than the snapshot.
@@ -363,7 +362,10 @@ impl TxnManager {
             outcome,
         });
         let (holds, nothing) = (self.open(Requester::default()), self.new_work());
-        match self.commit(&holds, &nothing, guards, record).await? {
+        match self
+            .commit(&holds, &nothing, guards, record, &txn.job.bounds)
+            .await?
+        {
             Ended::Repeated(stored) => Ok(Finished::Repeated(stored)),
             Ended::Committed(_) => Err(error),
         }

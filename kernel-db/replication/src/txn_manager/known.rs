@@ -9,7 +9,7 @@
 
 mod at_leader;
 mod base;
-mod escalation;
+mod eviction;
 mod excerpt;
 mod locked;
 mod lookups;
@@ -31,10 +31,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::store::Row;
 use super::{Body, Far, Limits, SnapshotScans, Source};
-use crate::txn::busy::BusyTables;
-use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy, user_table_of};
+use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy};
 pub(super) use at_leader::{LeaderRows, Sender, Stop};
-use escalation::{Escalation, RANGE_WEIGHT};
+use eviction::Usage;
 use kernel_base::error::{Error, Result};
 use kernel_base::head;
 use kernel_base::transaction::{RowLock, Scan};
@@ -74,7 +73,6 @@ pub(super) struct Snapshot {
     /// When it was taken, by the wall clock. In an idle cluster `ts` is much earlier.
     pub taken_us: u64,
     pub sources: Arc<BTreeMap<u32, Source>>,
-    pub busy: BusyTables,
     pub open: super::OpenSnapshot,
     /// Rows to be changed may not have changed after `ts`.
     pub first_updater_wins: bool,
@@ -123,6 +121,17 @@ struct Held {
     mode: LockMode,
     checked: bool,
     value: Option<Bytes>,
+    /// From [`Usage::count_lock`].
+    number: usize,
+}
+
+/// The rows of a range.
+struct CachedRange {
+    rows: Vec<Row>,
+    /// The limit with which they were asked for.
+    limit: usize,
+    /// As in [`Held`], if the range is locked.
+    number: usize,
 }
 
 impl Held {
@@ -172,8 +181,7 @@ pub(super) struct Known {
     /// The statement's last run was at a leader, and had these findings besides its locks.
     pub at_leader: Option<at_leader::Summary>,
     points: HashMap<(u32, Bytes), Option<Bytes>>,
-    /// Rows, and the limit they were asked with.
-    ranges: HashMap<Range, (Vec<Row>, usize)>,
+    ranges: HashMap<Range, CachedRange>,
     /// Ranges among them whose rows are locked one by one when they are found.
     unlocked: usize,
     /// Some of those have changed: they are read anew by the next scan.
@@ -194,7 +202,7 @@ pub(super) struct Known {
     locked_scan_rows: usize,
     /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
     kept: usize,
-    escalation: Escalation,
+    usage: Usage,
     pub grants: savepoints::Grants,
     bases: base::Bases,
     cancel: Arc<AtomicBool>,
@@ -228,7 +236,7 @@ impl Known {
             locked_scan_rows_max: None,
             locked_scan_rows: 0,
             kept: 0,
-            escalation: Escalation::default(),
+            usage: Usage::default(),
             grants: savepoints::Grants::default(),
             bases: base::Bases::default(),
             cancel: Arc::default(),
@@ -291,7 +299,6 @@ impl Known {
     pub fn holds_exclusively(&self, group: u32, key: &Bytes) -> bool {
         let held = self.held.get(&(group, key.clone()));
         held.is_some_and(|held| held.mode.is_exclusive())
-            || user_table_of(key).is_some_and(|table| self.owns(table))
     }
 
     /// True if a SERIALIZABLE transaction may have met newer rows than its snapshot's: it has
@@ -305,7 +312,7 @@ impl Known {
                 .any(|range| matches!(range.how, How::Newest(Some(_))))
         };
         serializable
-            && (keys() || ranges() || self.escalation.has_evicted || self.grants.has_released_reads)
+            && (keys() || ranges() || self.usage.has_evicted || self.grants.has_released_reads)
     }
 
     /// Memory of what lasts until the transaction's end, roughly.
@@ -331,7 +338,7 @@ impl Known {
     pub fn forget_locked(&mut self) {
         self.held.clear();
         self.grants.clear();
-        self.escalation = Escalation::default();
+        self.usage = Usage::default();
         // Row ids belong to a lock epoch.
         self.drawn.clear();
         self.skipped.clear();
@@ -384,14 +391,11 @@ impl Known {
                     }
                     _ => self.sequences.learn(request, counted),
                 },
-                (Need::Snapshot, Got::Snapshot(snapshot)) => {
+                (_, Got::Snapshot(snapshot)) => {
                     self.view = View::Snapshot(snapshot);
                     self.points.clear();
                 }
-                (Need::Table { table, mode }, Got::Owned { changed }) => {
-                    self.learn_owned(table, mode, changed);
-                    self.grants.pin();
-                }
+                (Need::SendChunks(_), Got::Sent) => {}
                 (_, Got::Sources(sources)) => self.bases.sources.extend(sources),
                 (
                     Need::BaseRange {
@@ -408,7 +412,7 @@ impl Known {
                 (Need::Point { group, key }, Got::Point(value)) => {
                     self.quota.read(1)?;
                     let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
-                    self.escalation.fetched_bytes += KEPT_OVERHEAD + bytes;
+                    self.usage.fetched_bytes += KEPT_OVERHEAD + bytes;
                     self.points.insert((group, key), value);
                 }
                 _ => return Err(Error::internal("an answer to another question")),
@@ -424,15 +428,23 @@ impl Known {
         if how == How::Newest(None) {
             self.quota.retain(bytes)?;
         }
-        self.escalation.fetched_bytes += bytes + range.from.len() + range.to.len();
-        if let How::Newest(Some((mode, _))) = how {
-            self.escalation.count(&range.from, mode, RANGE_WEIGHT);
-            self.note_range_grant(&range, mode);
+        self.usage.fetched_bytes += bytes + range.from.len() + range.to.len();
+        let mut number = 0;
+        if matches!(how, How::Newest(Some(_))) {
+            number = self.usage.count_lock();
+            self.note_range_grant(&range);
         }
-        let before = self.ranges.insert(range, (rows, limit));
+        let before = self.ranges.insert(
+            range,
+            CachedRange {
+                rows,
+                limit,
+                number,
+            },
+        );
         if matches!(how, How::Newest(Some(_))) {
             self.kept += bytes;
-            self.kept -= before.as_ref().map_or(0, |(rows, _)| rows_bytes(rows));
+            self.kept -= before.as_ref().map_or(0, |cached| rows_bytes(&cached.rows));
         }
         if before.is_none() {
             self.unlocked += usize::from(how == How::Newest(None));
@@ -462,8 +474,9 @@ impl Known {
         // Found without a lock and changed before it was locked: the statement looks again.
         let differs = |(k, v): &Row| *k == key && !is_same_row(Some(v), value.as_ref());
         let stale = self.unlocked > 0
-            && self.ranges.iter().any(|(range, (rows, _))| {
-                (range.group, range.how) == (group, How::Newest(None)) && rows.iter().any(differs)
+            && self.ranges.iter().any(|(range, cached)| {
+                (range.group, range.how) == (group, How::Newest(None))
+                    && cached.rows.iter().any(differs)
             });
         if stale && self.ask.is_none() {
             self.forget_outdated();
@@ -490,11 +503,10 @@ impl Known {
             mode,
             checked: checked || before.is_some_and(|held| held.checked),
             value,
+            number: self.usage.count_lock(),
         };
         self.kept += held.bytes(&key);
-        self.escalation.fetched_bytes += held.bytes(&key);
-        self.escalation
-            .count(&key, mode, usize::from(before.is_none()));
+        self.usage.fetched_bytes += held.bytes(&key);
         if let Some(before) = self.held.insert((group, key.clone()), held) {
             self.kept -= before.bytes(&key);
         }
@@ -542,7 +554,7 @@ impl Known {
             return Err(Error::cancelled());
         }
         self.limit_cache();
-        self.limit_locks()
+        Ok(())
     }
 
     /// What is read at its newest is read under a lock that keeps it so: FOR KEY SHARE alone would not.

@@ -10,7 +10,7 @@
 //!   A statement of one partition runs at its leader (`shipping`).
 //! * A short read takes its rows from the leaders' overlays (`short_read`).
 //! * Both commit in one step in one partition, or by two-phase commit in several (`commit`).
-//! * A large transaction spills its `buffer`, locks whole tables, and commits in chunks (`large`).
+//! * A large transaction spills its `buffer`, and commits in chunks (`large`).
 //! * Lock requests wait in the leaders' queues, and `deadlock` breaks the cycles among them.
 //!
 //! Locks are released however a transaction ends, also when it is dropped. All time, randomness,
@@ -25,6 +25,7 @@ mod drive;
 mod env;
 mod explicit;
 mod fetch;
+mod fetch_ranges;
 mod holds;
 mod implicit;
 mod in_place;

@@ -10,6 +10,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::store::{Intent, Row, Rows};
+use crate::partition::chunk_codec::EncodedChunk;
 use crate::txn::messages::Span;
 use kernel_base::branch::Branch;
 use kernel_base::error::Result;
@@ -122,6 +123,10 @@ impl Rows for OwnedRows<'_> {
             .filter(|r| self.owned.claim(r.1.from) != Claim::New);
         self.rows
             .expect_ranges(&stored.copied().collect::<Vec<_>>())
+    }
+
+    fn send_chunks(&mut self, chunks: Vec<EncodedChunk>) -> Result<()> {
+        self.rows.send_chunks(chunks)
     }
 
     fn may_block(&self) -> bool {

@@ -59,6 +59,8 @@ impl TxnManager {
                 _ => return Ok(validated),
             };
             holds.lock_timeout = None;
+            // Other writers would wait for the chunks otherwise.
+            Box::pin(self.send_writes(holds, work, bounds)).await?;
             // If a request closes a cycle of waits, it is the victim, and is only refused.
             let was_restartable = std::mem::replace(&mut holds.requester.restartable, true);
             let brief = Bounds {

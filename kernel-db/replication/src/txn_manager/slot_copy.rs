@@ -21,7 +21,7 @@ use super::schema::EXCLUSIVE;
 use super::{Bounds, Explicit, TxnManager, may_pass, unexpected};
 use crate::partition::change_log::decode;
 use crate::partition::records::copy_cursor_key;
-use crate::txn::busy::LargeCommits;
+use crate::txn::LargeCommits;
 use crate::txn::messages::{
     Answer, CopyCursor, Export, Read, Span, TxnId, Work, Write, table_lock_key,
 };

@@ -13,10 +13,9 @@ use futures::future::{Either, LocalBoxFuture, ready, try_join_all};
 use super::known::{Range, Snapshot, View};
 use super::store::Row;
 use super::{TxnManager, unexpected};
-use crate::txn::busy::{BusyTables, LargeCommits};
+use crate::txn::LargeCommits;
 use kernel_base::branch::Branch;
 use kernel_base::error::Result;
-use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::pushdown::Pushdown;
 use kernel_storage::StateSnapshot;
 
@@ -70,7 +69,6 @@ pub type OpenSnapshot = Option<Arc<AtomicU64>>;
 pub struct Fresh {
     pub ts: u64,
     pub sources: BTreeMap<u32, Source>,
-    pub busy: BusyTables,
     pub open: OpenSnapshot,
 }
 
@@ -82,7 +80,7 @@ impl TxnManager {
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<u64>> {
         self.env.assume_open_snapshot();
-        Box::pin(async move { Ok(self.latest(groups, LargeCommits::Await, deadline).await?.0) })
+        Box::pin(self.latest(groups, LargeCommits::Await, deadline))
     }
 
     /// Where each of `groups` can be read at `ts`.
@@ -93,16 +91,9 @@ impl TxnManager {
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<BTreeMap<u32, Source>>> {
         self.env.assume_open_snapshot();
-        Box::pin(async move {
-            Ok(self
-                .promises(groups, ts, LargeCommits::Await, deadline)
-                .await?
-                .0)
-        })
+        Box::pin(self.promises(groups, ts, LargeCommits::Await, deadline))
     }
 
-    /// A table that was busy in the first round stays so: the timestamp may be below a commit that
-    /// another reader has already seen.
     pub fn fresh<'a>(
         &'a self,
         groups: &'a [u32],
@@ -111,31 +102,16 @@ impl TxnManager {
     ) -> LocalBoxFuture<'a, Result<Fresh>> {
         Box::pin(async move {
             let open = self.env.open_snapshot();
-            let (ts, mut busy) = self.latest(groups, large, deadline).await?;
+            let ts = self.latest(groups, large, deadline).await?;
             if let Some(open) = &open {
                 open.store(ts, Ordering::Relaxed);
             }
-            let (sources, later) = self.promises(groups, ts, large, deadline).await?;
-            busy.extend(later);
-            if self.config.injected.is(InjectedBug::BusyTableRead) {
-                busy.clear();
-            }
-            let busy = busy.into_iter().collect();
-            Ok(Fresh {
-                ts,
-                sources,
-                busy,
-                open,
-            })
+            let sources = self.promises(groups, ts, large, deadline).await?;
+            Ok(Fresh { ts, sources, open })
         })
     }
 
-    async fn latest(
-        &self,
-        groups: &[u32],
-        large: LargeCommits,
-        deadline: Instant,
-    ) -> Result<(u64, Vec<u32>)> {
+    async fn latest(&self, groups: &[u32], large: LargeCommits, deadline: Instant) -> Result<u64> {
         let now = self.env.leader_time();
         let latest = |group: &u32| {
             let latest = self.at_leader(*group, |leader| leader.latest_ts(now, large));
@@ -149,12 +125,9 @@ impl TxnManager {
         };
         let all = try_join_all(groups.iter().map(latest)).await?;
         // Causality: the read follows what this node has seen, and precedes what it does next.
-        let ts = all
-            .iter()
-            .map(|(ts, _)| *ts)
-            .fold(self.env.seen(), u64::max);
+        let ts = all.into_iter().fold(self.env.seen(), u64::max);
         self.env.observe(ts);
-        Ok((ts, busy_ids(&all)))
+        Ok(ts)
     }
 
     async fn promises(
@@ -163,22 +136,20 @@ impl TxnManager {
         ts: u64,
         large: LargeCommits,
         deadline: Instant,
-    ) -> Result<(BTreeMap<u32, Source>, Vec<u32>)> {
+    ) -> Result<BTreeMap<u32, Source>> {
         let promise = |group: &u32| {
             let state = self.at_leader(*group, |leader| leader.promise(ts, large));
             match state.flatten() {
-                Some((state, busy)) => {
+                Some(state) => {
                     self.env.observe(ts);
                     self.env.keep_for_reads(*group);
-                    Either::Left(ready(Ok((Source::Here(state), busy))))
+                    Either::Left(ready(Ok(Source::Here(state))))
                 }
                 None => Either::Right(self.env.promise(*group, ts, large, deadline)),
             }
         };
         let all = try_join_all(groups.iter().map(promise)).await?;
-        let busy = busy_ids(&all);
-        let sources = all.into_iter().map(|(source, _)| source);
-        Ok((groups.iter().copied().zip(sources).collect(), busy))
+        Ok(groups.iter().copied().zip(all).collect())
     }
 
     /// A fresh snapshot with the rules of READ COMMITTED.
@@ -189,36 +160,15 @@ impl TxnManager {
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<Snapshot>> {
         Box::pin(async move {
-            let Fresh {
-                ts,
-                sources,
-                busy,
-                open,
-            } = self.fresh(groups, large, deadline).await?;
+            let Fresh { ts, sources, open } = self.fresh(groups, large, deadline).await?;
             Ok(Snapshot {
                 ts,
                 taken_us: self.env.wall_us().max(ts),
                 sources: Arc::new(sources),
-                busy,
                 open,
                 first_updater_wins: false,
                 validated: false,
             })
-        })
-    }
-
-    /// Waits until a snapshot has the tables that were busy.
-    pub(super) fn complete<'a>(
-        &'a self,
-        snapshot: &'a mut Snapshot,
-        deadline: Instant,
-    ) -> LocalBoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            let groups: Vec<u32> = snapshot.sources.keys().copied().collect();
-            let promises = self.promises(&groups, snapshot.ts, LargeCommits::Await, deadline);
-            snapshot.sources = Arc::new(promises.await?.0);
-            snapshot.busy = BusyTables::default();
-            Ok(())
         })
     }
 
@@ -287,7 +237,7 @@ impl TxnManager {
                 let promised = self
                     .env
                     .promise(group, branch.stamp, LargeCommits::Await, deadline);
-                sources.push(((branch.stamp, group), promised.await?.0));
+                sources.push(((branch.stamp, group), promised.await?));
             }
         }
         Ok(sources)
@@ -313,11 +263,6 @@ impl View {
         }
         Err(unexpected(group))
     }
-}
-
-fn busy_ids<T>(responses: &[(T, BusyTables)]) -> Vec<u32> {
-    let ids = responses.iter().flat_map(|(_, busy)| busy.ids());
-    ids.copied().collect()
 }
 
 /// What is left of a range after `last`.

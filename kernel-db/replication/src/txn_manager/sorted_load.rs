@@ -12,9 +12,10 @@ use kernel_base::transaction::RowLock;
 
 use super::fetch::lock_request;
 use super::holds::Holds;
+use super::large::LargeCommit;
 use super::{Bounds, TxnManager};
 use crate::partition::chunk_codec::EncodedChunk;
-use crate::txn::messages::{Lock, LockMode, Part, Requester, Span, WaitPolicy, user_table_of};
+use crate::txn::messages::{Lock, LockMode, Requester, Span, WaitPolicy, user_table_of};
 
 /// Dropping it releases the lock.
 pub struct SortedLoad {
@@ -37,8 +38,7 @@ impl SortedLoad {
             let wait = WaitPolicy::Wait;
             let request = Lock {
                 tables: holds.unlocked_tables(user_table_of(&range.from).into_iter()),
-                // The leader forgets its cache of the whole table after a run.
-                ranges: Vec::from_iter(user_table_of(&range.from).map(super::large::table_range)),
+                ranges: vec![range.clone()],
                 ..lock_request(&holds, RowLock { mode, wait })
             };
             manager
@@ -58,22 +58,24 @@ impl SortedLoad {
 
     /// The keys of the chunks must be in the locked range, and none may exist. 40001 if the lock
     /// was lost.
-    pub fn commit(self, chunks: Vec<EncodedChunk>) -> LocalBoxFuture<'static, Result<()>> {
+    pub fn commit(
+        self,
+        chunks: Vec<EncodedChunk>,
+        bounds: &Bounds,
+    ) -> LocalBoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let Self { manager, holds } = self;
             if chunks.is_empty() {
                 return manager.still_locked(&holds).await;
             }
-            let txn = holds.id;
-            let mut parts = BTreeMap::new();
-            holds.epochs(|epochs| {
-                epochs.stamp(&mut parts, || Part {
-                    txn,
-                    ..Part::default()
-                })
-            });
-            let chunks = chunks.into_iter().map(Ok);
-            let ended = manager.commit_large(&holds, chunks, parts, None).await?;
+            let large = LargeCommit {
+                chunks: Box::new(chunks.into_iter().map(Ok)),
+                tables: holds.tables(),
+                parts: BTreeMap::new(),
+                guards: &[],
+                record: None,
+            };
+            let ended = manager.commit_large(&holds, large, bounds).await?;
             ended.timestamp().map(drop)
         })
     }

@@ -11,9 +11,11 @@ use bytes::Bytes;
 
 use super::buffer::{Buffer, Written};
 use super::runs::merge_runs;
+use crate::partition::chunk_codec::EncodedChunk;
 use crate::txn::messages::{KeptLeases, LockMode, Span, WaitPolicy};
 use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Restart, Result};
+use kernel_base::format::Format;
 use kernel_base::link::Link;
 use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::scratch::ScratchFile;
@@ -25,7 +27,7 @@ use kernel_base::transaction::{
 
 pub type Row = (Bytes, Bytes);
 
-/// Each is a question of its own to a partition.
+/// On a snapshot, each is a request of its own.
 const RANGES_AT_ONCE: usize = 200;
 
 /// Why a row is read.
@@ -61,6 +63,10 @@ pub(super) trait Rows {
         _ranges: &[(u32, Scan<'_>)],
         _intent: Intent,
     ) -> Result<()> {
+        Ok(())
+    }
+    /// Offers early chunks. The commit sends their writes again unless all have arrived.
+    fn send_chunks(&mut self, _chunks: Vec<EncodedChunk>) -> Result<()> {
         Ok(())
     }
     /// As `Property::SeesOneMoment`.
@@ -245,8 +251,12 @@ impl<'a> TxnStore<'a> {
         let ranges: Vec<_> = slots
             .map(|(slot, scan)| (self.group_of(slot), scan))
             .collect();
-        let mut pieces = ranges.chunks(RANGES_AT_ONCE);
-        pieces.try_for_each(|some| self.rows.expect_ranges(some))
+        self.expect_ranges(&ranges)
+    }
+
+    fn expect_ranges(&mut self, ranges: &[(u32, Scan<'_>)]) -> Result<()> {
+        let mut of_one_limit = ranges.chunk_by(|(_, a), (_, b)| a.limit == b.limit);
+        of_one_limit.try_for_each(|some| self.rows.expect_ranges(some))
     }
 
     fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
@@ -266,6 +276,17 @@ impl<'a> TxnStore<'a> {
         }
         let mut pieces = parts.chunks(RANGES_AT_ONCE);
         pieces.try_for_each(|some| self.rows.prefetch(&[], some, self.intent))
+    }
+
+    fn spill(&mut self) -> Result<()> {
+        if !Format::AttachedChunks.is_active() {
+            return self.buffer.spill();
+        }
+        let chunks = self.buffer.spill_with_chunks()?;
+        if chunks.is_empty() {
+            return Ok(());
+        }
+        self.rows.send_chunks(chunks)
     }
 
     /// The event loop does no file work. The error moves the statement to a thread.
@@ -468,7 +489,7 @@ impl Store for TxnStore<'_> {
         };
         if self.buffer.is_full() {
             self.check_may_block()?;
-            self.buffer.spill()?;
+            self.spill()?;
         }
         let group = self.group_of(slot);
         if let RowWrite::PutCopy(copy) = &write {
@@ -571,9 +592,7 @@ impl Store for TxnStore<'_> {
             }
         }
         self.rows.expect(&keys)?;
-        for some in ranges.chunks(RANGES_AT_ONCE) {
-            self.rows.expect_ranges(some)?;
-        }
+        self.expect_ranges(&ranges)?;
         for (position, (new, group)) in new_keys.iter().zip(groups).enumerate() {
             let is_taken = match new.range() {
                 Some(range) => !self

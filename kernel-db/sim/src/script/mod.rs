@@ -49,7 +49,7 @@ use kernel_replication::partition::{
     Transaction, Waited,
 };
 use kernel_replication::raft::member_id::node_of;
-use kernel_replication::txn::busy::LargeCommits;
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::messages::WaitPolicy;
 
 const TICK_US: u64 = 50_000;
@@ -408,10 +408,7 @@ impl Script {
             // The scenario answers.
             Output::Resolve { .. } | Output::Finish { .. } => {}
             Output::Truncate { index } => self.member(node)?.truncate(index)?,
-            Output::SnapshotTs {
-                result: Ok((ts, _)),
-                ..
-            } => self.last_ts = ts,
+            Output::SnapshotTs { result: Ok(ts), .. } => self.last_ts = ts,
             _ => {}
         }
         Ok(())

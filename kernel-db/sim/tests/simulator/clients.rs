@@ -20,7 +20,7 @@ use kept::Kept;
 pub use kept::{RENEWAL_US, lease_told};
 use kernel_base::error::{Class, Error, Restart};
 use kernel_replication::partition::{Fence, Waited};
-use kernel_replication::txn::busy::{BusyTables, LargeCommits};
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::messages::{OverlayRequest, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{Far, Isolation, Page, PageRequest};
@@ -85,7 +85,7 @@ pub enum What {
 pub enum Heard {
     /// With the timestamp that it rests on.
     Reply(Result<Bytes, Error>, u64),
-    Ts(Result<(u64, BusyTables), Error>),
+    Ts(Result<u64, Error>),
     Rows(Result<Picture, Error>),
     Promised(Promise),
     Page(Page),
@@ -97,7 +97,6 @@ pub enum Heard {
 pub struct Promise {
     pub store: Arc<MemState>,
     pub applied: u64,
-    pub busy: BusyTables,
 }
 
 impl std::fmt::Debug for Promise {
@@ -163,7 +162,7 @@ impl Lane {
     /// Causality: whatever the lane asks for from now on comes after what it hears.
     fn learn(&mut self, heard: &Heard) {
         let ts = match heard {
-            Heard::Reply(_, ts) | Heard::Ts(Ok((ts, _))) => *ts,
+            Heard::Reply(_, ts) | Heard::Ts(Ok(ts)) => *ts,
             // A snapshot's own time is that of the lane already.
             _ => 0,
         };
@@ -448,7 +447,7 @@ impl Clients {
                 ))
             }
             Heard::Reply(Ok(reply), _) => return self.replied(lane, now_us, &reply, rng),
-            Heard::Ts(Ok((ts, _))) => {
+            Heard::Ts(Ok(ts)) => {
                 let snapshot = &mut current.snapshot;
                 snapshot.ts = snapshot.ts.max(ts).max(clock);
                 snapshot.asked += 1;

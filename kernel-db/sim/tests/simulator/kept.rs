@@ -140,7 +140,8 @@ fn of_groups() -> Vec<Kept> {
             &[4, 5, 6, 7, 24, 25, 26],
         )
         .at(4),
-        kept("busy-table-read", 0, true, true, 6000, &[]).at(7),
+        kept("attached-chunks-unread", 0, true, true, 6000, &[]),
+        kept("escalation-misses-last-key", 0, true, true, 6000, &[]),
         kept("shipped-run-kept", 0, true, true, 3000, &[]),
         kept("forwarded-without-writes", 100, true, true, 3000, &[]).at(2),
         kept("segment-not-synced", 1, true, true, 12000, FIRST),

@@ -12,13 +12,14 @@ use super::plan::HEARTBEAT_TICKS;
 use super::stalls::Stall;
 use super::world::{Event, TICK_US, World};
 use kernel_base::error::Error;
+use kernel_replication::partition::attached::with_chunks;
 use kernel_replication::partition::{Input, Request, Task, Waited};
 use kernel_replication::raft::heartbeat;
 use kernel_replication::raft::member_id::node_of;
-use kernel_replication::txn::busy::{BusyTables, LargeCommits};
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::messages::Work;
 use kernel_replication::txn_manager::{Far, Page, PageRequest};
-use kernel_storage::{StateSnapshot, StateStore};
+use kernel_storage::StateStore;
 
 /// A client gives up on an answer after this time, and asks again.
 const PATIENCE_US: u64 = 700_000;
@@ -312,6 +313,7 @@ impl World {
         if state.meta().applied_index < far.applied {
             return Err(Error::retry("08006", "the replica has not caught up"));
         }
+        let state = with_chunks(machine.member(request.group).shared_state(), request.ts)?;
         let (from, ts, mut rows) = (&request.from, request.ts, Vec::new());
         let limit = (request.limit as usize).min(PAGE_ROWS_MAX);
         match &request.to {
@@ -356,18 +358,12 @@ impl World {
         node: u64,
         group: u32,
         id: u64,
-        result: Result<BusyTables, Error>,
+        result: Result<(), Error>,
     ) -> Result<(), Error> {
         let Some((ts, rows)) = self.links.promised.remove(&id) else {
             let store = self.node(node).machine.member(group).shared_state();
             let applied = store.meta().applied_index;
-            let promised = result.map(|busy| {
-                Heard::Promised(Promise {
-                    store,
-                    applied,
-                    busy,
-                })
-            });
+            let promised = result.map(|()| Heard::Promised(Promise { store, applied }));
             self.answer(
                 id,
                 promised.unwrap_or_else(|error| Heard::Reply(Err(error), 0)),

@@ -176,5 +176,5 @@ pub async fn run(
     if let (NotifyJob::SendAtCommit(op), 1) = (job, written) {
         txn.append_notifications(notification(op), bounds).await?;
     }
-    txn.commit_locked(None).await.map(drop)
+    txn.commit_locked(None, bounds).await.map(drop)
 }

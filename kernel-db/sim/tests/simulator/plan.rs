@@ -2,7 +2,7 @@
 
 use super::rng::Rng;
 use kernel_base::injected_bugs::{InjectedBug, Injection};
-use kernel_replication::partition::{Durability, ReplicaConfig};
+use kernel_replication::partition::{Durability, LockLimits, ReplicaConfig};
 use kernel_replication::raft::heartbeat;
 
 /// Simulated time of clients and faults, in microseconds.
@@ -208,7 +208,8 @@ impl Plan {
     pub fn payment_permille(&self) -> u64 {
         match self.sought {
             Some(InjectedBug::RelockedUnchecked | InjectedBug::LateUnlockObeyed) => 900,
-            Some(InjectedBug::BusyTableRead) => 300,
+            Some(InjectedBug::AttachedChunksUnread) => 300,
+            Some(InjectedBug::EscalationMissesLastKey) => 500,
             _ => 0,
         }
     }
@@ -216,7 +217,7 @@ impl Plan {
     /// Thousandths of operations that add up all accounts at REPEATABLE READ.
     pub fn audit_permille(&self) -> u64 {
         match self.sought {
-            Some(InjectedBug::BusyTableRead) => 500,
+            Some(InjectedBug::AttachedChunksUnread) => 500,
             _ => 0,
         }
     }
@@ -344,13 +345,21 @@ impl Plan {
         })
     }
 
-    /// In one run of sixteen, ordinary transactions escalate their locks and commit in stages.
+    /// In one run of eight, ordinary transactions spill their writes and commit in chunks.
     pub fn gateway_locks_max(&self) -> usize {
         match self.fault_seed % 16 {
-            _ if self.sought == Some(InjectedBug::BusyTableRead) => 2,
+            _ if self.sought == Some(InjectedBug::AttachedChunksUnread) => 2,
+            13 if self.sought.is_none() => 2,
             12 => 8,
             _ => usize::MAX,
         }
+    }
+
+    /// In half of those runs, the leaders hold all locks on rows in bulk, and escalate them at once.
+    pub fn escalates(&self) -> bool {
+        self.sought.map_or(self.fault_seed % 32 / 2 == 6, |bug| {
+            bug == InjectedBug::EscalationMissesLastKey
+        })
     }
 
     /// Thousandths of faults that are replaced by a transfer of leadership.
@@ -444,6 +453,7 @@ impl Plan {
             shares_heartbeats: self.shares_heartbeats(),
             batch_bytes_max: 4_000,
             in_flight_bytes_max: self.in_flight_bytes_max(),
+            lock_limits: self.escalates().then(|| LockLimits::of(0)),
             durability: self.durability,
             injected: Injection::new(self.bug),
             seed,

@@ -31,11 +31,14 @@ impl World {
             return false;
         };
         let end = all[0].last_index;
-        // I12: everything prepared is settled without anybody's help.
+        // I12: everything prepared is settled, and no staged row stays, without anybody's help.
         let prepared = |node: &Node| {
             let of = records::load(node.machine.member(group).state()).unwrap_or_default();
-            of.iter()
-                .any(|(_, _, record)| matches!(record, Record::Prepared(_)))
+            let stagers = records::stagers(node.machine.member(group).state()).unwrap_or_default();
+            !stagers.is_empty()
+                || of
+                    .iter()
+                    .any(|(_, _, record)| matches!(record, Record::Prepared(_)))
         };
         if self.members_of(group).any(prepared) {
             return false;

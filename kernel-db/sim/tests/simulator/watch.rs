@@ -1,7 +1,7 @@
 //! Invariants looked at while a run goes on, from outside: at every output of a replica, against what its disk holds and
 //! what all replicas put out before. They find at once what the history shows only when the chances are bad.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -14,11 +14,11 @@ use super::plan::Plan;
 use super::votes::Votes;
 use super::world::World;
 use kernel_replication::partition::apply::ApplyJob;
-use kernel_replication::partition::apply::payload::{LogPayload, Op, Section, op::Kind};
+use kernel_replication::partition::apply::payload::{LogPayload, op::Kind};
+use kernel_replication::partition::attached::Attachments;
+use kernel_replication::partition::records::attached_key;
 use kernel_replication::partition::{Durability, Output, RoleChange};
 use kernel_replication::raft::member_id::node_of;
-use kernel_replication::txn::busy::BusyTables;
-use kernel_replication::txn::messages::user_table_of;
 use kernel_storage::{LogStore, StateStore};
 
 /// What has been seen of all groups.
@@ -35,19 +35,10 @@ pub struct Watch {
     last_ts: BTreeMap<u32, u64>,
     /// The latest time at which a reader was promised that no commit comes there any more.
     promised: BTreeMap<u32, u64>,
-    /// The same for each set of tables that promises have left out as busy. The empty set is one.
-    promised_except: BTreeMap<u32, Vec<(BusyTables, u64)>>,
+    /// The commit timestamps of attached transactions.
+    attached: BTreeSet<(u32, u64)>,
     asked_at: BTreeMap<u64, u64>,
     pub votes: Votes,
-}
-
-fn first_key(op: &Op) -> &[u8] {
-    match op.kind.as_ref().expect("an operation has a kind") {
-        Kind::Put(put) => &put.key,
-        Kind::PutPrepared(put) => &put.key,
-        Kind::Delete(key) | Kind::StagedRun(key) => key,
-        Kind::DeleteRange(range) => &range.from,
-    }
 }
 
 impl Watch {
@@ -60,7 +51,7 @@ impl Watch {
             committed: BTreeMap::new(),
             last_ts: BTreeMap::new(),
             promised: BTreeMap::new(),
-            promised_except: BTreeMap::new(),
+            attached: BTreeSet::new(),
             asked_at: BTreeMap::new(),
             votes: Votes::new(plan),
         }
@@ -100,8 +91,9 @@ impl Watch {
             }
             Output::SnapshotReady { id, result } => {
                 let ts = self.asked_at.remove(id).unwrap_or(0);
-                if let Ok(busy) = result {
-                    self.note_promise(group, ts, busy);
+                if result.is_ok() {
+                    let promised = self.promised.entry(group).or_default();
+                    *promised = ts.max(*promised);
                 }
                 Ok(())
             }
@@ -198,26 +190,22 @@ impl Watch {
         }
     }
 
-    fn note_promise(&mut self, group: u32, ts: u64, busy: &BusyTables) {
-        let promised = self.promised.entry(group).or_default();
-        *promised = ts.max(*promised);
-        let promises = self.promised_except.entry(group).or_default();
-        match promises.iter_mut().find(|(tables, _)| tables == busy) {
-            Some((_, promised)) => *promised = ts.max(*promised),
-            None => promises.push((busy.clone(), ts)),
+    /// The commit timestamps that the entry shows for the first time. Attached chunks were shown by
+    /// an earlier entry than the one that moves them into their tables.
+    fn new_commits(&mut self, group: u32, payload: &LogPayload) -> Vec<u64> {
+        let mut commits = vec![payload.ts];
+        let sections = payload.sections.iter().map(|section| section.ts);
+        commits.extend(sections.filter(|ts| !self.attached.contains(&(group, *ts))));
+        for op in &payload.ops {
+            if let Some(Kind::Put(put)) = &op.kind
+                && put.key == attached_key()
+            {
+                let txns = Attachments::decode(put.value.clone()).unwrap().txns;
+                let stamps = txns.into_iter().map(|txn| txn.commit_ts);
+                commits.extend(stamps.filter(|ts| self.attached.insert((group, *ts))));
+            }
         }
-    }
-
-    /// The timestamp of a promise that the section breaks. A large transaction may commit below a
-    /// promise that has named its tables as busy. That includes the kernel's own tables.
-    fn broken_promise(&self, group: u32, section: &Section) -> Option<u64> {
-        let promises = self.promised_except.get(&group)?;
-        let broken = promises.iter().find(|(busy, promised)| {
-            let is_excepted =
-                |op| user_table_of(first_key(op)).is_none_or(|id| busy.ids().contains(&id));
-            section.ts <= *promised && (busy.is_empty() || !section.ops.iter().all(is_excepted))
-        });
-        broken.map(|(_, promised)| *promised)
+        commits
     }
 
     fn apply(&mut self, group: u32, machine: &Machine, job: &ApplyJob) -> Result<(), String> {
@@ -243,10 +231,10 @@ impl Watch {
             }
             let payload = LogPayload::decode(entry.data.clone()).map_err(|e| e.to_string())?;
             let promised = self.promised.get(&group).copied().unwrap_or(0);
-            let by_entry = (payload.ts <= promised).then_some((payload.ts, promised));
-            let by_section =
-                |section: &Section| Some((section.ts, self.broken_promise(group, section)?));
-            if let Some((ts, promised)) = by_entry.or(payload.sections.iter().find_map(by_section))
+            if let Some(ts) = self
+                .new_commits(group, &payload)
+                .iter()
+                .find(|ts| **ts <= promised)
             {
                 return Err(format!(
                     "I13: entry {index} commits at {ts}, a reader was promised {promised}"

@@ -85,7 +85,7 @@ impl Repartitioning {
 
     async fn commit_layout(&self, mut txn: Explicit, mut rows: CommitRows) -> Result<()> {
         txn.write_schema(&rows.version_row, std::mem::take(&mut rows.writes));
-        txn.commit_locked(None).await?;
+        txn.commit_locked(None, &bounds(Duration::ZERO)).await?;
         self.schema.publish(rows).await;
         Ok(())
     }

@@ -512,10 +512,9 @@ impl Store for ClusterStore {
 }
 
 impl Cluster {
-    /// As [`Self::store_for_reads`], for a snapshot that may lack tables.
+    /// As [`Self::store_for_reads`], for a fresh snapshot.
     pub fn store_of(&self, snapshot: Fresh, cancel: Arc<AtomicBool>) -> ClusterStore {
         let mut store = self.store_for_reads(snapshot.ts, snapshot.sources, cancel);
-        store.refused.busy = snapshot.busy;
         store.open = snapshot.open;
         store
     }

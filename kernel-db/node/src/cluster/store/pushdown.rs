@@ -24,6 +24,7 @@ use kernel_base::meter;
 use kernel_base::pushdown::{Pace, Pushdown, Quota, Replica, Request, RowBatch, Slice, Slices};
 use kernel_base::transaction::Slot;
 use kernel_host::resources::statement::slice_meter;
+use kernel_replication::partition::attached::with_chunks;
 use kernel_replication::txn_manager::Source;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::pushdown::{Input, Limits, run_slice};
@@ -310,7 +311,7 @@ impl ClusterStore {
             Source::Node(far) => {
                 let follower = self.followers.get(&group)?;
                 let has_snapshot = far.applied > 0 && follower.meta().applied_index >= far.applied;
-                has_snapshot.then(|| Arc::clone(follower) as _)
+                has_snapshot.then(|| with_chunks(follower.clone(), self.ts).ok())?
             }
         }
     }

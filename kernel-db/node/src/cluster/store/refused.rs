@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kernel_base::error::{Error, Result};
-use kernel_replication::txn::busy::BusyTables;
 
 #[derive(Clone, Default)]
 pub(super) struct Refused {
     /// Their rows at the snapshot's time are nowhere.
     pub without_history: Option<Arc<BTreeSet<u32>>>,
-    pub busy: BusyTables,
 }
 
 impl Refused {
@@ -23,6 +21,6 @@ impl Refused {
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
                 .hint("the table was created, truncated or repartitioned after that time: read at a later time"));
         }
-        self.busy.check(key)
+        Ok(())
     }
 }

@@ -27,7 +27,7 @@ use kernel_base::pushdown::Pushdown;
 use kernel_base::transaction::{Budget, TxnEnv};
 use kernel_host::tasks::spawn_blocking;
 use kernel_replication::partition::chunk_codec::{ChunkWriter, EncodedChunk};
-use kernel_replication::txn::busy::LargeCommits;
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::messages::Span;
 use kernel_replication::txn_manager::{Bounds, Fresh, SortedLoad, gone};
 use kernel_sql::catalog::{Catalog, IndexState};
@@ -227,7 +227,7 @@ impl Pass<'_> {
             Some(IndexState::WriteOnly) => {}
         }
         let chunks = self.missing_entries(part, &catalog).await?;
-        load.commit(chunks).await.map(|()| true)
+        load.commit(chunks, &bounds).await.map(|()| true)
     }
 
     async fn missing_entries(

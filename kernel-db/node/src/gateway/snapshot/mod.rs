@@ -29,7 +29,6 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_host::resources::statement::on_thread;
 use kernel_pg_server::Outcome;
-use kernel_replication::txn::busy::LargeCommits;
 use kernel_sql::stream::RowStream;
 use kernel_sql::transaction::{SqlTransaction, schema_changed};
 pub(super) use reader::is_read_as_planned;
@@ -62,17 +61,11 @@ impl Gateway {
         let gateway = self.own();
         let read = Arc::new(read);
         async move {
-            let mut large = LargeCommits::Pass;
             let mut reads_all = false;
             loop {
-                match gateway.read_once(&read, large, reads_all).await {
+                match gateway.read_once(&read, reads_all).await {
                     Err(error) if error.is_restart(Restart::OtherPartitions) && !reads_all => {
                         reads_all = true;
-                    }
-                    Err(error)
-                        if error.is_restart(Restart::TableBusy) && large == LargeCommits::Pass =>
-                    {
-                        large = LargeCommits::Await;
                     }
                     result => return result,
                 }
@@ -81,14 +74,9 @@ impl Gateway {
         .boxed_local()
     }
 
-    async fn read_once(
-        &self,
-        read: &Arc<SnapshotRead>,
-        large: LargeCommits,
-        reads_all: bool,
-    ) -> Result<Vec<Outcome>> {
+    async fn read_once(&self, read: &Arc<SnapshotRead>, reads_all: bool) -> Result<Vec<Outcome>> {
         let system = self.views.for_tables(&system_tables(&read.plans)).await;
-        let mut snapshot = self.open_snapshot(read, large, reads_all).await?;
+        let mut snapshot = self.open_snapshot(read, reads_all).await?;
         snapshot.described = self.described_catalog(read).await?;
         if read.stream.is_some() {
             // Rows that were sent cannot be taken back, so their plan must be current beforehand.

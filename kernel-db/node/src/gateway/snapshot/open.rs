@@ -16,7 +16,7 @@ use crate::gateway::Gateway;
 use crate::gateway::plans::CachedPlan;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::TxnEnv;
-use kernel_replication::txn::busy::LargeCommits;
+use kernel_replication::txn::LargeCommits;
 use kernel_sql::catalog::{Catalog, Flag};
 use kernel_sql::exec::branch::require_trunk;
 use kernel_sql::prepare::{Kind, Prepared};
@@ -40,7 +40,6 @@ impl Gateway {
     pub(super) async fn open_snapshot(
         &self,
         read: &SnapshotRead,
-        large: LargeCommits,
         reads_all: bool,
     ) -> Result<Snapshot> {
         let mut env = self.cluster.txn_env(Some(Arc::clone(&read.context)));
@@ -68,7 +67,10 @@ impl Gateway {
                 return Box::pin(self.open_earlier(read, &moment, groups, env, deadline)).await;
             }
             (None, _) => {
-                let fresh = self.txns.fresh(&groups, large, deadline.into_std()).await?;
+                let fresh = self
+                    .txns
+                    .fresh(&groups, LargeCommits::Pass, deadline.into_std())
+                    .await?;
                 self.cluster.store_of(fresh, cancel)
             }
         };

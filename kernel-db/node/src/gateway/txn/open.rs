@@ -23,7 +23,7 @@ use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
 use kernel_base::transaction::{RowLock, TxnEnv};
-use kernel_replication::txn::busy::LargeCommits;
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::two_phase::Ended;
 use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded, Task};
 use kernel_sql::Value;
@@ -572,7 +572,7 @@ impl Gateway {
         };
         let writes = std::mem::take(&mut rows.writes);
         open.txn.write_schema(&rows.version_row, writes);
-        let ended = open.txn.commit_locked(record).await?;
+        let ended = open.txn.commit_locked(record, bounds).await?;
         if matches!(ended, Ended::Committed(_)) {
             self.schema.publish(rows).await;
         }

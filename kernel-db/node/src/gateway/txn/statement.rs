@@ -21,10 +21,9 @@ use kernel_base::overlay_record::OverlayRecord;
 use kernel_base::transaction::{Budget, Store, TxnEnv};
 use kernel_host::resources::statement::charged;
 use kernel_replication::partition::Task;
-use kernel_replication::txn::busy::BusyTables;
 use kernel_replication::txn_manager::{Body, Received, declined, gone};
 use kernel_sql::Value;
-use kernel_sql::catalog::{Catalog, Dependencies, Key, NameScope};
+use kernel_sql::catalog::{Catalog, Dependencies, NameScope};
 use kernel_sql::exec::advisory::Answers;
 use kernel_sql::exec::cursor::Fetch;
 use kernel_sql::exec::encoded::EncodedRows;
@@ -103,15 +102,6 @@ impl Body for Statement {
 
     fn streams(&self) -> bool {
         self.stream.is_some()
-    }
-
-    fn enter_snapshot(&self, busy: &BusyTables) -> Result<()> {
-        if self.stream.is_none() {
-            return Ok(());
-        }
-        let oids = self.plan.prepared.dependencies.keys().filter_map(Key::oid);
-        let mut tables = oids.filter_map(|oid| self.plan.catalog.table_by_oid(oid));
-        tables.try_for_each(|table| busy.check(&table.id.to_be_bytes()))
     }
 
     fn group(&self) -> Option<u32> {

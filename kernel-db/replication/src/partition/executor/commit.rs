@@ -16,6 +16,7 @@ use crate::partition::records::{
 };
 use crate::partition::replica::{Now, Output, ReplicaConfig};
 use crate::partition::sessions::{self, Seen};
+use crate::txn::lock_epochs::lost;
 use crate::txn::messages::{
     Answer, Commit, DEADLINE_AHEAD_US_MAX, Decision, LockMode, LookUp, Nothing, Part, Prepare,
     Requester, Resolve, ResponseRecord, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
@@ -72,15 +73,26 @@ impl<S: StateStore> Executor<S> {
             locks.retain(|lock| lock.mode >= LockMode::NoKeyUpdate as i32);
             self.release(part.txn);
         }
+        // This leader keeps the bulk locks as they are, and only a new one takes their bounds.
+        let exact = locks.len();
+        for (span, mode) in self.locks.bulk_bounds(part.txn) {
+            let mode = mode as i32;
+            locks.push(KeptLock { span, mode });
+        }
+        let chunks = self.staging.summary(part.txn, part.chunk_set).cloned();
+        if chunks.is_none() && part.chunk_set > 0 {
+            return Err(lost());
+        }
         let mut record = PreparedRecord {
             coordinator: prepare.coordinator,
             deadline_ts: part.deadline_ts,
             writes: part.writes.iter().map(own).collect(),
             locks,
-            staged: part.staged,
+            staged: part.staged || chunks.is_some(),
             patched: Vec::new(),
+            chunks,
         };
-        if !part.staged {
+        if !record.staged {
             record.shorten(&self.overlay)?;
         }
         let writes = std::mem::take(&mut record.writes);
@@ -92,6 +104,8 @@ impl<S: StateStore> Executor<S> {
             return Ok(step);
         }
         record.writes = writes;
+        record.locks.truncate(exact);
+        self.staging.prepared(part.txn, part.chunk_set);
         self.batch.add_prepared(key, record.writes.clone());
         in_doubt::lock(&mut self.locks, part.txn, &record, now.mono_us);
         if config.injected.is(InjectedBug::EarlyLockRelease) {
@@ -169,14 +183,25 @@ impl<S: StateStore> Executor<S> {
         Ok(Step::Stamped(COMMITTED))
     }
 
-    pub(super) fn settle(&mut self, now: Now, settle: &Settle) -> Result<Step> {
+    pub(super) fn settle(
+        &mut self,
+        config: &ReplicaConfig,
+        now: Now,
+        settle: &Settle,
+    ) -> Result<Step> {
         let txn = settle.txn;
         let Some(prepared) = self.doubt.prepared(txn) else {
             self.release(txn);
             // That it is not prepared is read: a leader that was deposed may not know.
             return Ok(Step::Answer(Answer::Done(Nothing {})));
         };
-        if prepared.record.staged {
+        let has_chunks = prepared.record.chunks.is_some();
+        match (settle.commit_ts, self.doubt.is_attached(txn)) {
+            (Some(ts), false) if has_chunks => return self.attach(config, now, txn, ts),
+            (None, true) => return Err(Error::internal("an abort of a committed transaction")),
+            _ => {}
+        }
+        if prepared.record.staged && (settle.commit_ts.is_some() || !has_chunks) {
             if self.is_ahead_of_apply() {
                 return Ok(Step::ApplyFirst);
             }
@@ -220,6 +245,7 @@ impl<S: StateStore> Executor<S> {
             self.overlay.named.extend(named);
             self.overlay.stamp(keys.into_iter(), ts);
         }
+        self.staging.garbage.extend(has_chunks.then_some(txn));
         self.doubt.settle(txn);
         self.release(txn);
         Ok(Step::Resolved)
@@ -361,6 +387,12 @@ impl<S: StateStore> Executor<S> {
             refuse(!met.iter().all(passes))?;
             holder = holder.or(met.first().map(|conflict| conflict.txn));
         }
+        if part.chunk_set > 0
+            && let Some(reader) = self.prepared_reader(txn)
+        {
+            refuse(!part.waits_for_readers)?;
+            holder = Some(reader);
+        }
         // A commit of one step keeps nobody from anything afterwards, so only what is not decided is in its way.
         let mode = prepare.then_some(LockMode::Share);
         for guard in &part.guards {
@@ -418,6 +450,7 @@ impl<S: StateStore> Executor<S> {
         self.overlay.journal.tick();
         self.end_parks(now, out);
         self.end_leases(now)?;
+        self.delete_abandoned_chunks()?;
         self.review_session_locks(now)?;
         let committed_ts = match config.injected.is(InjectedBug::ToldBeforeCommit) {
             true => u64::MAX,

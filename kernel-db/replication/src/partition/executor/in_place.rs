@@ -9,11 +9,12 @@ use bytes::Bytes;
 
 use super::Executor;
 use super::shipped::Serving;
+use crate::partition::attached::with_chunks;
 use crate::partition::changes::{Changed, Open};
 use crate::partition::overlay::table_of;
 use crate::partition::overlay::view::{TxnView, span_read};
 use crate::partition::replica::{Now, ReplicaConfig};
-use crate::txn::busy::{BusyTables, LargeCommits};
+use crate::txn::LargeCommits;
 use crate::txn::in_place::{Confirmation, LocalLeader, OverlayReading, Tenure};
 use crate::txn::messages::{Refusal, Span, user_table_of};
 use crate::txn::shipping::Leader;
@@ -145,26 +146,28 @@ impl<S: StateStore> LocalLeader for InPlace<'_, S> {
         Some(saw_uncommitted)
     }
 
-    fn latest_ts(&mut self, now: Now, large: LargeCommits) -> Option<(u64, BusyTables)> {
+    fn latest_ts(&mut self, now: Now, large: LargeCommits) -> Option<u64> {
         let executor = &mut *self.executor;
         let doubt = &executor.doubt;
-        let busy = doubt.settled_up_to(doubt.newest(), executor.committed_index, large)?;
-        let is_certain =
-            executor.leases.newest_claim() == 0 && executor.reads.lease().valid(now.mono_us);
-        is_certain.then_some((executor.committed_ts, busy))
+        let is_certain = doubt.is_settled_up_to(doubt.newest(), executor.committed_index, large)
+            && executor.leases.newest_claim() == 0
+            && executor.reads.lease().valid(now.mono_us);
+        is_certain.then_some(executor.committed_ts)
     }
 
-    fn promise(
-        &mut self,
-        ts: u64,
-        large: LargeCommits,
-    ) -> Option<(Arc<dyn StateSnapshot>, BusyTables)> {
+    fn promise(&mut self, ts: u64, large: LargeCommits) -> Option<Arc<dyn StateSnapshot>> {
         let applied = self
             .all_applied
             .filter(|_| ts <= self.executor.ceiling_committed)?;
-        let busy = self.executor.doubt.settled_at(ts, applied, large)?;
+        let doubt = &self.executor.doubt;
+        let mut state: Arc<dyn StateSnapshot> = Arc::clone(self.store) as _;
+        if !doubt.is_settled_at(ts, applied, large) {
+            return None;
+        } else if !doubt.is_settled_at(ts, applied, LargeCommits::Await) {
+            state = with_chunks(state, ts).ok()?;
+        }
         self.executor.clock.follow(ts);
-        Some((Arc::clone(self.store) as _, busy))
+        Some(state)
     }
 
     fn confirm(&mut self, now: Now, ts: u64) -> Confirmation {

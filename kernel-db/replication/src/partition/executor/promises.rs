@@ -4,7 +4,7 @@
 use super::Executor;
 use crate::partition::reads::Answer;
 use crate::partition::replica::{Now, Output, ReplicaConfig};
-use crate::txn::busy::LargeCommits;
+use crate::txn::LargeCommits;
 use kernel_base::error::Error;
 use kernel_storage::StateStore;
 
@@ -67,10 +67,12 @@ impl<S: StateStore> Executor<S> {
         self.fresh.retain(|wait| {
             let is_stuck = &mut is_stuck[wait.large as usize];
             if !*is_stuck
-                && let Some(busy) = self.doubt.settled_up_to(wait.prepare, commit, wait.large)
+                && self
+                    .doubt
+                    .is_settled_up_to(wait.prepare, commit, wait.large)
                 && !self.leases.has_claims_up_to(wait.claim)
             {
-                self.reads.push(Answer::SnapshotTs { id: wait.id, busy });
+                self.reads.push(Answer::SnapshotTs { id: wait.id });
             } else {
                 *is_stuck = true;
             }
@@ -101,11 +103,13 @@ impl<S: StateStore> Executor<S> {
             if wait.ts > ceiling || wait.index > applied {
                 return true;
             }
-            let Some(busy) = doubt.settled_at(wait.ts, applied, wait.large) else {
+            if !doubt.is_settled_at(wait.ts, applied, wait.large) {
                 return true;
-            };
-            let (id, result) = (wait.id, Ok(busy));
-            out.push(Output::SnapshotReady { id, result });
+            }
+            out.push(Output::SnapshotReady {
+                id: wait.id,
+                result: Ok(()),
+            });
             false
         });
     }

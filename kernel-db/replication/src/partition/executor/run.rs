@@ -4,6 +4,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Executor;
+use super::chunks::read_on_snapshot;
 use super::lease::{Asked, Leased, Pass};
 use super::queueing::Patience;
 use crate::partition::journal::Journal;
@@ -106,6 +107,13 @@ impl<S: StateStore> Executor<S> {
                 view.rollback();
                 if self.begins_keeping(env.lease.as_ref(), &mut pass) {
                     continue;
+                }
+                if txn.read_only()
+                    && txn.is_for_client()
+                    && !txn.may_wait()
+                    && matches!(blocked, Blocked::By { txn, .. } if self.doubt.is_attached(txn))
+                {
+                    return Ok(Finished::of(Err(read_on_snapshot())));
                 }
                 return wait_behind(blocked, &env);
             }

@@ -1,33 +1,32 @@
-//! Parts larger than an entry: going back to an earlier time, and large transactions, whose gateway sends their writes in chunks.
+//! Parts larger than an entry: going back to an earlier time, and large transactions (`chunks`).
 //!
-//! What the locked range must become is staged first, as rows of the records' table, which nobody reads: what has been
+//! For a rollback, what the locked range must become is staged first, as rows of the records' table, which nobody reads: what has been
 //! overwritten or deleted since is put back, what is new is deleted. When it is decided, entries of bounded size move staged
 //! writes to their keys, all at the commit timestamp. What holds (I12): from the prepare to the last of these entries nobody
 //! reads or writes the range, and no snapshot of it at or above the prepare's timestamp is promised, so nothing half done is seen;
 //! both stages are in the log, so another leader goes on where this one ended.
+//!
+//! The same entries move the attached chunks of a large transaction, which snapshots read meanwhile.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use prost::Message as _;
 
 use super::Executor;
 use super::commit::own;
 use super::work::Step;
 use crate::partition::records::{
-    chunk_key, heard_key, is_chunk_key, prepared_key, staged_key, staged_range, staged_row,
-    staged_write,
+    heard_key, is_chunk_key, prepared_key, staged_key, staged_range, staged_row, staged_write,
 };
 use crate::partition::replica::{Now, ReplicaConfig};
 use crate::partition::runs::Run;
 use crate::partition::{Scan, Store};
 use crate::txn::messages::{
-    Answer, Append, COUNT_PREFIX, Chunk, ChunkWrite, Count, LockMode, Nothing, Settle, Span, Stage,
-    Staged, TxnId, Write,
+    Answer, COUNT_PREFIX, Chunk, ChunkWrite, Count, LockMode, Nothing, Settle, Span, Stage, Staged,
+    TxnId, Write,
 };
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
-use kernel_base::journal;
 use kernel_base::link::Link;
 use kernel_storage::{StateStore, Versioned};
 
@@ -201,24 +200,6 @@ impl<S: StateStore> Executor<S> {
         }
     }
 
-    pub(super) fn append(&mut self, now: Now, append: &Append) -> Result<Step> {
-        let txn = append.txn;
-        self.keep(txn, now)?;
-        let prepared = self.doubt.prepared(txn);
-        if !prepared.is_some_and(|p| p.record.staged && p.settled_to.is_none()) {
-            return Err(crate::txn::lock_epochs::lost());
-        }
-        let has_events = |chunk: Chunk| chunk.writes.iter().any(|w| journal::needs_room(&w.key));
-        if self.overlay.journal.is_full()
-            && Chunk::decode(append.chunk.clone()).is_ok_and(has_events)
-        {
-            return Err(journal::full());
-        }
-        let row = (chunk_key(txn, append.number), Some(append.chunk.clone()));
-        let step = self.put_all(std::iter::once(row))?;
-        Ok(step.unwrap_or(Step::Settled(Answer::Done(Nothing {}))))
-    }
-
     fn is_staged(&mut self, txn: TxnId, key: &[u8]) -> Result<bool> {
         let staged = self.overlay.begin().get(&staged_key(txn, key), None)?;
         Ok(staged.is_some())
@@ -331,19 +312,26 @@ impl<S: StateStore> Executor<S> {
         if place.is_none() && !last {
             return Ok(Step::ApplyFirst);
         }
-        if last {
-            let commits = settle.commit_ts.is_some();
-            let prepared = self.doubt.prepared(txn).filter(|_| commits);
+        let mut detached = None;
+        if last && self.doubt.is_attached(txn) {
+            let mut attachments = self.doubt.attachments();
+            attachments.txns.retain(|attachment| attachment.txn != txn);
+            detached = Some(attachments.into_write());
+        } else if last && settle.commit_ts.is_some() {
+            let prepared = self.doubt.prepared(txn);
             let writes = prepared.iter().flat_map(|p| &p.record.writes).map(own);
             rows.extend(writes.map(|write| (write.key, write.value, false)));
+        }
+        if last {
             gone.push(prepared_key(txn));
             if self.overlay.begin().get(&heard_key(txn), None)?.is_some() {
                 gone.push(heard_key(txn));
             }
         }
         let keys: Vec<Bytes> = rows.iter().map(|(key, ..)| key.clone()).collect();
-        let gone = gone.into_iter().map(|key| (key, None, false));
-        if let Some(step) = self.put_rows(rows.into_iter().chain(gone))? {
+        let records = gone.into_iter().map(|key| (key, None)).chain(detached);
+        let records = records.map(|(key, row)| (key, row, false));
+        if let Some(step) = self.put_rows(rows.into_iter().chain(records))? {
             return Ok(step);
         }
         if let Some(ts) = settle.commit_ts {
@@ -357,6 +345,7 @@ impl<S: StateStore> Executor<S> {
         }
         self.staged_runs.add(runs);
         if last {
+            self.overlay.reload_after_runs();
             self.doubt.settle(txn);
             self.release(txn);
             return Ok(Step::Settled(Answer::Done(Nothing {})));
@@ -388,13 +377,14 @@ impl<S: StateStore> Executor<S> {
             let is_over = staged.len() < limit;
             for (at, row) in staged {
                 let may_be_run = takes_runs && is_chunk_key(&at);
-                let span = if may_be_run {
-                    Chunk::span_of(&row)?
+                let chunk = if may_be_run {
+                    Chunk::of_row(row.clone())?
                 } else {
-                    None
+                    Chunk::default()
                 };
-                match (settle.commit_ts, span) {
+                match (settle.commit_ts, chunk.span) {
                     (Some(commit_ts), Some(span)) => {
+                        let keys = chunk.writes.into_iter().map(|write| write.key).collect();
                         (run_bytes, has_runs) = (run_bytes + row.len(), true);
                         let (chunk, table) = (at.clone(), table_of(&span.from));
                         step.runs.push(Run {
@@ -403,6 +393,7 @@ impl<S: StateStore> Executor<S> {
                             chunk,
                             table,
                             span,
+                            keys,
                         });
                     }
                     _ if has_runs => return Ok(step),
@@ -438,7 +429,12 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// Moves the clock past a commit timestamp, so that every later commit here is above it.
-    fn observe_commit(&mut self, now: Now, prepared_ts: Option<u64>, ts: u64) -> Result<()> {
+    pub(super) fn observe_commit(
+        &mut self,
+        now: Now,
+        prepared_ts: Option<u64>,
+        ts: u64,
+    ) -> Result<()> {
         if prepared_ts.is_none_or(|prepared| prepared >= ts) {
             return Err(Error::internal("a commit at or before its own prepare"));
         }

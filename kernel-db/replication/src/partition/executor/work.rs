@@ -3,34 +3,29 @@
 use bytes::Bytes;
 
 use super::Executor;
-use super::queueing::{Asker, Patience, wait_aside};
+use super::queueing::{Asker, Patience};
 use super::session_locks::PASSED_BY_RECLAIM;
+use crate::partition::Store;
 use crate::partition::batch::{Held, Rests};
 use crate::partition::change_log;
 use crate::partition::changes::{Changed, Open};
-use crate::partition::locks::{Conflict, too_many_locks};
-use crate::partition::overlay::view::{Blocked, span_read};
+use crate::partition::locks::{Conflict, LockLimits, too_many_locks};
+use crate::partition::overlay::view::Blocked;
 use crate::partition::queues::{Parked, Wait};
 use crate::partition::reads::Answer as ReadAnswer;
 use crate::partition::records::copy_cursor_key;
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
-use crate::partition::{Scan, Store};
 use crate::txn::messages::{
-    Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, SessionLock,
-    Span, TxnId, Undone, WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
+    Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Requester, SessionLock, Span, TxnId,
+    Undone, WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
 };
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::{RowWrite, StoreMode};
 use kernel_storage::StateStore;
 
-/// Rows and bytes of one answer: the event loop is not held longer, and a frame between nodes is
-/// not filled.
-const PAGE_ROWS_MAX: usize = 4096;
-const PAGE_BYTES_MAX: usize = 1 << 20;
-
-/// Rows, the span that they cover, and whether the range goes on.
-type Page = (Vec<(Bytes, Bytes)>, Span, bool);
+/// A transaction's bulk locks may take this multiple of the memory at which escalation begins.
+const BULK_OVERRUN_MAX: usize = 8;
 
 /// What a piece of work came to.
 pub(super) enum Step {
@@ -87,7 +82,7 @@ impl<S: StateStore> Executor<S> {
             }
             Work::Settle(settle) => {
                 self.end_waits(settle.txn, out);
-                self.settle(now, settle)
+                self.settle(config, now, settle)
             }
             Work::Resolve(resolve) => self.resolve(now, resolve),
             Work::Forget(forget) => {
@@ -112,7 +107,7 @@ impl<S: StateStore> Executor<S> {
                 kept.map(|()| Step::Answer(Answer::Kept(Kept { lost })))
             }
             Work::LookUp(ask) => self.look_up(ask),
-            Work::Append(append) => self.append(now, append),
+            Work::Append(append) => self.append(config, now, id, append),
             // The copy would miss the rows of a run until they are applied.
             Work::Export(_) if self.staged_runs.count() > 0 => Ok(Step::ApplyFirst),
             Work::Export(export) => self.export(config, export),
@@ -194,6 +189,7 @@ impl<S: StateStore> Executor<S> {
             return;
         }
         self.locks.release(txn);
+        self.staging.abandon(txn);
         self.queues.released(txn);
         self.requeue_woken();
     }
@@ -236,7 +232,7 @@ impl<S: StateStore> Executor<S> {
         self.refuse_all(left, cancelled, out);
     }
 
-    fn asker(&self, now: Now, request: u64, txn: TxnId, requester: Requester) -> Asker {
+    pub(super) fn asker(&self, now: Now, request: u64, txn: TxnId, requester: Requester) -> Asker {
         let turn = self.queues.turn(request);
         Asker {
             txn,
@@ -249,7 +245,12 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// The transaction keeps its table locks while the request waits for rows.
-    fn lock_tables(&mut self, now: Now, asker: &Asker, tables: &[u32]) -> Result<Option<Wait>> {
+    pub(super) fn lock_tables(
+        &mut self,
+        now: Now,
+        asker: &Asker,
+        tables: &[u32],
+    ) -> Result<Option<Wait>> {
         if tables.is_empty() {
             return Ok(None);
         }
@@ -262,7 +263,7 @@ impl<S: StateStore> Executor<S> {
         Ok(wait)
     }
 
-    fn grant(&mut self, now: Now, asker: &Asker, spans: Vec<Span>, mode: LockMode) {
+    pub(super) fn grant(&mut self, now: Now, asker: &Asker, spans: Vec<Span>, mode: LockMode) {
         let spans = spans.into_iter().map(|span| (span, mode));
         self.locks
             .grant(asker.txn, asker.requester, spans, now.mono_us);
@@ -277,7 +278,6 @@ impl<S: StateStore> Executor<S> {
     ) -> Result<Step> {
         let (txn, mode, policy) = (lock.txn, lock.mode(), lock.wait());
         self.check_unprepared(txn)?;
-        self.check_room(config, txn, lock.keys.len() + lock.ranges.len())?;
         let mut asker = self.asker(now, id, txn, lock.requester);
         if let Some(wait) = self.lock_tables(now, &asker, &lock.tables)? {
             return Ok(Step::Wait(wait));
@@ -306,6 +306,7 @@ impl<S: StateStore> Executor<S> {
             from: Bytes::copy_from_slice(&range.from),
             to: Bytes::copy_from_slice(&range.to),
         }));
+        self.check_room_for(config, txn, &spans)?;
         let is_held = spans.iter().all(|span| self.locks.covers(txn, span, mode));
         if !is_held && let Some(wait) = self.contend(&asker, &spans, mode, policy)? {
             return Ok(Step::Wait(wait));
@@ -313,10 +314,16 @@ impl<S: StateStore> Executor<S> {
         let changed = self.check_since(lock, &spans)?;
         let changes = (changed && lock.lists_changes).then(|| self.changed_rows(lock));
         let mut rows = Vec::with_capacity(lock.keys.len());
+        let vacant = if lock.omits_rows {
+            Vec::new()
+        } else {
+            self.vacant(&spans)?
+        };
         let mut view = self.overlay.begin();
         view.set(StoreMode::AcceptHeads(lock.accepts_heads));
         for (key, skipped) in lock.keys.iter().zip(skipped) {
-            let value = if skipped || lock.omits_rows {
+            let is_absent = skipped || vacant.iter().any(|range| range.contains(key));
+            let value = if is_absent || lock.omits_rows {
                 None
             } else {
                 view.get(key, None)?
@@ -325,11 +332,6 @@ impl<S: StateStore> Executor<S> {
         }
         drop(view);
         let respond = self.response_about(&spans);
-        for range in &lock.ranges {
-            self.locks
-                .enter_subtransaction(txn, lock.requester.subtransaction);
-            self.locks.absorb(txn, range, mode, config.locks_max / 8);
-        }
         self.grant(now, &asker, spans, mode);
         Ok(respond(Answer::Locked(Locked {
             term: self.term,
@@ -350,99 +352,6 @@ impl<S: StateStore> Executor<S> {
             || since.is_some_and(|since| self.changed(span, since) == Changed::Yes)
     }
 
-    pub(super) fn read(
-        &mut self,
-        config: &ReplicaConfig,
-        now: Now,
-        id: u64,
-        read: &Read,
-    ) -> Result<Step> {
-        let (txn, policy) = (read.txn, read.wait());
-        if policy == WaitPolicy::SkipLocked {
-            return Err(Error::unsupported("SKIP LOCKED for a range"));
-        }
-        let mode = read.mode.map(|_| read.mode());
-        if mode.is_some() {
-            self.check_unprepared(txn)?;
-            self.check_room(config, txn, 1)?;
-        }
-        let mut asker = self.asker(now, id, txn, read.requester);
-        asker.kept = self.passed(read.kept.as_deref());
-        if let Some(wait) = self.lock_tables(now, &asker, &read.tables)? {
-            return Ok(Step::Wait(wait));
-        }
-        let (found, span, more) = self.page(read)?;
-        let spans = std::slice::from_ref(&span);
-        let wait = match mode {
-            Some(mode) if self.locks.covers(txn, &span, mode) => None,
-            Some(mode) => self.contend(&asker, spans, mode, policy)?,
-            None => self
-                .locks
-                .undecided(Some(txn), &span)
-                .first()
-                .map(|writer| {
-                    self.recall_leases(writer.txn, spans);
-                    wait_aside(txn, read.requester, writer.txn)
-                }),
-        };
-        if let Some(wait) = wait {
-            return Ok(Step::Wait(wait));
-        }
-        let respond = self.response_about(spans);
-        if let Some(mode) = mode
-            && (span.is_key() || read.from < read.to)
-        {
-            let span = match config.injected.is(InjectedBug::RangeNotLocked) {
-                true => Span::range(span.from.clone(), [&span.from[..], &[0]].concat().into()),
-                false => span,
-            };
-            self.grant(now, &asker, vec![span], mode);
-        }
-        let (keys, values) = found.into_iter().unzip();
-        Ok(respond(Answer::Rows(Rows {
-            term: self.term,
-            keys,
-            values,
-            more,
-            epoch: self.locks.epoch(txn),
-            schema_version: self.schema_version()?,
-        })))
-    }
-
-    fn page(&mut self, read: &Read) -> Result<Page> {
-        let mut view = self.overlay.begin();
-        view.set(StoreMode::AcceptHeads(read.accepts_heads));
-        if read.to.is_empty() {
-            let key = Bytes::copy_from_slice(&read.from);
-            let row = view.get(&key, None)?;
-            let found = row.map(|value| (key.clone(), value));
-            return Ok((found.into_iter().collect(), Span::key(key), false));
-        }
-        let limit = (read.limit as usize).min(PAGE_ROWS_MAX);
-        let scan = Scan {
-            from: &read.from,
-            to: &read.to,
-            reverse: read.reverse,
-            limit,
-            slot: None,
-        };
-        let mut found = Vec::new();
-        view.scan(scan, &mut found)?;
-        let mut bytes = 0;
-        let mut fits = |(key, value): &(Bytes, Bytes)| {
-            bytes += key.len() + value.len();
-            bytes <= PAGE_BYTES_MAX
-        };
-        let kept = found.iter().take_while(|row| fits(row)).count().max(1);
-        let cut = kept < found.len();
-        found.truncate(kept);
-        let more = cut || (found.len() == limit && limit < read.limit as usize);
-        let limit = if cut { kept } else { limit };
-        // What follows the last row was not read, so it is not locked.
-        let span = span_read(&Scan { limit, ..scan }, &found);
-        Ok((found, span, more))
-    }
-
     pub(super) fn schema_version(&mut self) -> Result<u64> {
         let row = self.overlay.begin().get(&schema_version_key(), None)?;
         let version = row.and_then(|row| row.first_chunk().copied());
@@ -450,7 +359,7 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// I4: a response waits for the entries in flight only if they change what it shows.
-    fn response_about(&mut self, spans: &[Span]) -> fn(Answer) -> Step {
+    pub(super) fn response_about(&mut self, spans: &[Span]) -> fn(Answer) -> Step {
         if self.shows_uncommitted(spans) {
             Step::Answer
         } else {
@@ -482,6 +391,21 @@ impl<S: StateStore> Executor<S> {
             ));
         }
         Ok(())
+    }
+
+    pub(super) fn check_room_for(
+        &self,
+        config: &ReplicaConfig,
+        txn: TxnId,
+        spans: &[Span],
+    ) -> Result<()> {
+        // Escalation has failed, because others hold locks between those of the transaction.
+        if self.locks.bulk_bytes_of(txn) / BULK_OVERRUN_MAX
+            > LockLimits::of(config.locks_max).bulk_bytes
+        {
+            return Err(too_many_locks(config.locks_max));
+        }
+        self.check_room(config, txn, self.locks.singles_for(txn, spans))
     }
 
     pub(super) fn check_room(&self, config: &ReplicaConfig, txn: TxnId, more: usize) -> Result<()> {

@@ -6,15 +6,13 @@
 
 use bytes::Bytes;
 
-use super::{Locks, Owner};
+use super::{Locks, Owner, remove_holder};
 use crate::txn::messages::{LockMode, TxnId};
 
 /// What the leader knows of one owner's subtransactions.
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub newest: u32,
-    /// The locks of this and earlier subtransactions stay until the transaction ends.
-    pinned: u32,
     /// The subtransaction that strengthened an earlier one's lock, the key, and the mode before.
     upgrades: Vec<(u32, Bytes, LockMode)>,
 }
@@ -22,11 +20,6 @@ pub(super) struct History {
 impl History {
     pub fn note_upgrade(&mut self, key: Bytes, before: LockMode) {
         self.upgrades.push((self.newest, key, before));
-    }
-
-    pub fn pin(&mut self) {
-        self.pinned = self.newest;
-        self.upgrades.clear();
     }
 }
 
@@ -51,10 +44,8 @@ impl Locks {
         let Some(owner) = self.owners.get_mut(&txn).filter(|owner| !owner.prepared) else {
             return;
         };
-        let History {
-            pinned, upgrades, ..
-        } = &mut owner.savepoints;
-        let is_undone = |number: u32| number >= first && number > *pinned;
+        let upgrades = &mut owner.savepoints.upgrades;
+        let is_undone = |number: u32| number >= first;
         while let Some((_, key, before)) = upgrades.pop_if(|upgrade| is_undone(upgrade.0)) {
             let mut holders = self.keys.get_mut(&key).into_iter().flatten();
             if let Some(own) = holders.find(|holder| holder.txn == txn) {
@@ -63,22 +54,22 @@ impl Locks {
         }
         let is_released =
             |holder: &super::Holder| holder.txn == txn && is_undone(holder.subtransaction);
-        while let Some(key) = owner.keys.last()
-            && let Some(holders) = self.keys.get_mut(key)
-            && let Some(at) = holders.iter().position(is_released)
+        while owner
+            .keys
+            .pop_if(|key| remove_holder(&mut self.keys, key, is_released))
+            .is_some()
         {
-            holders.remove(at);
-            if holders.is_empty() {
-                self.keys.remove(key);
-            }
-            owner.keys.pop();
             self.count -= 1;
         }
-        let released = self
+        for (span, holder) in owner
             .ranges
             .extract_if(.., |(_, holder)| is_released(holder))
-            .count();
-        owner.ranges -= released;
-        self.count -= released;
+        {
+            self.ranges.remove(&span, holder);
+            self.count -= 1;
+        }
+        if owner.has_bulk {
+            self.bulk.remove(is_released);
+        }
     }
 }

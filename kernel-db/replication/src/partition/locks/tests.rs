@@ -93,7 +93,8 @@ fn pages_of_a_scan_are_one_lock() {
     assert_eq!(locks.read_conflict(b"f", &[]), Some(txn(1)));
     assert_eq!(locks.read_conflict(b"e", &[]), None);
     assert!(locks.release(txn(1)));
-    assert_eq!((locks.len(), locks.ranges.len()), (1, 1));
+    assert_eq!(locks.len(), 1);
+    assert_eq!(locks.holders(&range("a", "z")), [txn(2)]);
 }
 
 #[test]
@@ -180,15 +181,65 @@ fn a_rollback_restores_the_locks_of_its_savepoint() {
     );
 }
 
+fn row(number: u64) -> Span {
+    let index = [&20_000_u32.to_be_bytes()[..], &[0, 0]].concat();
+    Span::key([&index[..], &number.to_be_bytes()].concat().into())
+}
+
+fn grant(locks: &mut Locks, owner: u64, subtransaction: u32, rows: impl Iterator<Item = u64>) {
+    let requester = Requester {
+        subtransaction,
+        ..Requester::default()
+    };
+    let spans = rows.map(|number| (row(number), Update));
+    locks.grant(txn(owner), requester, spans, 0);
+}
+
 #[test]
-fn a_range_that_has_replaced_older_locks_outlives_a_rollback() {
-    for (few, kept) in [(0, range("a", "z")), (1, key("b"))] {
-        let mut locks = Locks::default();
-        locks.acquire(txn(1), key("b"), Update, 0);
-        locks.enter_subtransaction(txn(1), 1);
-        locks.absorb(txn(1), &range("a", "z"), Update, few);
-        locks.acquire(txn(1), range("a", "z"), Update, 0);
-        locks.release_since(txn(1), 1);
-        assert_eq!(locks.held(txn(1)), [(kept, Update)]);
+fn many_locks_leave_the_rows_between_them_free() {
+    let mut locks = Locks::default();
+    grant(&mut locks, 1, 0, (0..20_000).step_by(2));
+    grant(&mut locks, 1, 1, 30_000..30_010);
+    assert_eq!(locks.len(), 1024);
+    let writer = |locks: &Locks, number| locks.write_conflict(&row(number).from, NoKeyUpdate, &[]);
+    for number in [0, 10_000, 19_998, 30_005] {
+        assert_eq!(writer(&locks, number), Some(txn(1)));
+        assert_eq!(locks.mode_of(txn(1), &row(number).from), Some(Update));
     }
+    assert_eq!(writer(&locks, 10_001), None);
+    assert_eq!(locks.read_conflict(&row(10_000).from, &[]), None);
+    locks.release_since(txn(1), 1);
+    assert_eq!(writer(&locks, 30_005), None);
+    locks.mark_bulk_written(txn(1));
+    assert_eq!(locks.read_conflict(&row(10_000).from, &[]), Some(txn(1)));
+    assert_eq!(locks.read_conflict(&row(10_001).from, &[]), None);
+    locks.release(txn(1));
+    assert_eq!(writer(&locks, 10_000), None);
+}
+
+#[test]
+fn escalation_covers_neither_another_lock_nor_keys_beyond_the_touched_ones() {
+    let mut locks = Locks::new(LockLimits::of(8));
+    grant(&mut locks, 2, 0, [5001].into_iter());
+    grant(&mut locks, 1, 0, (100..20_000).step_by(2));
+    assert!(locks.bulk_bytes_of(txn(1)) < 8000);
+    let holders = |number| who(&locks.conflicts(None, &row(number), Update));
+    assert_eq!(holders(5001), [2]);
+    assert_eq!([holders(5000), holders(15_001), holders(19_998)], [[1]; 3]);
+    assert!(holders(99).is_empty() && holders(19_999).is_empty());
+}
+
+#[test]
+fn overlapping_ranges_of_several_owners_are_all_found() {
+    let mut locks = Locks::default();
+    for (owner, from, to) in [(1, "a", "m"), (2, "c", "e"), (3, "d", "z"), (4, "c", "e")] {
+        locks.acquire(txn(owner), range(from, to), Share, 0);
+    }
+    assert_eq!(who(&locks.conflicts(None, &key("d"), Update)), [1, 2, 3, 4]);
+    locks.release(txn(2));
+    assert_eq!(
+        who(&locks.conflicts(None, &range("b", "d"), Update)),
+        [1, 4]
+    );
+    assert_eq!(who(&locks.conflicts(None, &key("m"), Update)), [3]);
 }

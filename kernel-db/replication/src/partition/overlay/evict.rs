@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::table::{LEFT, Residency, RowKey, Table};
 use super::{Overlay, table_of};
+use crate::partition::runs::Run;
 use kernel_storage::StateStore;
 
 /// Slots looked at per transaction while rows are evicted: so many that a pass is done soon, few enough not to be felt.
@@ -33,15 +34,33 @@ pub(crate) struct Eviction {
 }
 
 impl<S: StateStore> Overlay<S> {
-    /// Drops all that is known of a table, because apply has changed it directly. None of the
-    /// table's rows may be waiting for apply.
-    pub(crate) fn forget(&mut self, id: u32) {
+    /// Drops what is known of the keys of a run, because apply has written them directly. The
+    /// overlay has no later write of them.
+    pub(crate) fn forget(&mut self, run: &Run) {
         self.common = None;
-        self.eviction.take_if(|pass| pass.table == id);
-        if let Some(mut table) = self.tables.remove(&id) {
-            let cut = table.cut(&id.to_be_bytes(), &super::table_end(id));
-            let rows = cut.into_iter().map(|(_, map)| map.rows.into_iter());
-            self.waste.extend(rows);
+        let Some(table) = self.tables.get_mut(&run.table) else {
+            return;
+        };
+        table.has_lost_runs |= table.residency == Residency::Whole;
+        self.make_partial(run.table);
+        // Tombstones may have been added.
+        self.bytes_bound = usize::MAX;
+        let Some(table) = self.tables.get_mut(&run.table) else {
+            return;
+        };
+        table.drop_filter();
+        table.complete.remove(&run.span.from, &run.span.to);
+        if table.range(&run.span.from, &run.span.to).next().is_some() {
+            run.keys.iter().for_each(|key| table.set(key, None));
+        }
+    }
+
+    /// A large commit has ended. The tables that were whole before it are loaded again on next use.
+    pub(crate) fn reload_after_runs(&mut self) {
+        for table in self.tables.values_mut() {
+            if std::mem::take(&mut table.has_lost_runs) && table.residency == Residency::Partial {
+                table.residency = Residency::Untried;
+            }
         }
     }
 

@@ -208,6 +208,8 @@ pub(crate) struct Table {
     pub(crate) has_found_row: bool,
     /// The last batch that has written to it.
     pub(crate) written_batch: u64,
+    /// It was `Whole` until a large commit wrote rows that the overlay has not learnt.
+    pub(crate) has_lost_runs: bool,
 }
 
 impl Table {
@@ -222,6 +224,7 @@ impl Table {
             store_reads: 0,
             has_found_row: false,
             written_batch: STORED,
+            has_lost_runs: false,
         }
     }
 

@@ -12,9 +12,10 @@ use raft::eraftpb::Message;
 
 use super::super::Transaction;
 use super::super::apply::{AppliedReport, ApplyJob};
+use super::super::locks::LockLimits;
 use super::super::pipelines::Place;
 use super::super::standing::Standing;
-use crate::txn::busy::{BusyTables, LargeCommits};
+use crate::txn::LargeCommits;
 use crate::txn::messages::{TxnId, Work};
 use crate::txn::shipping::ShippedStatement;
 use kernel_base::error::Result;
@@ -91,6 +92,8 @@ pub struct ReplicaConfig {
     pub lock_lease_ms: u64,
     /// Keys and ranges locked by transactions that run elsewhere; 53200 past it.
     pub locks_max: usize,
+    /// None: they follow from `locks_max`.
+    pub lock_limits: Option<LockLimits>,
     /// Keys that clients may read from their own memory; what is read past it is leased to nobody.
     pub leases_max: usize,
     /// Keys of recent changes, in bytes, for transactions that ask at their end whether what they read is still so: one
@@ -144,6 +147,7 @@ impl ReplicaConfig {
             reply_bytes_max: 64 << 20,
             lock_lease_ms: 2_500,
             locks_max: 100_000,
+            lock_limits: None,
             leases_max: 100_000,
             changes_bytes_max: 16 << 20,
             resolve_after_ms: 1_000,
@@ -338,11 +342,11 @@ pub enum Output {
     },
     SnapshotTs {
         id: u64,
-        result: Result<(u64, BusyTables)>,
+        result: Result<u64>,
     },
     SnapshotReady {
         id: u64,
-        result: Result<BusyTables>,
+        result: Result<()>,
     },
     /// A change of members is committed; the members are in `ReplicaStatus`.
     Members {

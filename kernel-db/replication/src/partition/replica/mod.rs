@@ -38,7 +38,7 @@ use super::apply::{AppliedReport, ApplyJob};
 use super::executor::{Executor, InPlace, Load};
 use crate::raft::member_id::node_of;
 use crate::raft::{Driver, DriverConfig, Effect, Proposed, StateEnd};
-use crate::txn::busy::LargeCommits;
+use crate::txn::LargeCommits;
 use crate::txn::in_place::LocalLeader;
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;

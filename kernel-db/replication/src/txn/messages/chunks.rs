@@ -3,23 +3,36 @@
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::{Span, TxnId};
+use super::{KeptLeases, Requester, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Result};
 
-/// Logs one chunk of a prepared, staged part. It may be repeated. Answer: `Done`.
+/// Locks the keys of one chunk, and logs it. It may be repeated. Answer: `Locked`, without rows.
+///
+/// While protocol 15 is active, `set` is 0. The part is then prepared already, with locks on the
+/// whole tables, and the answer is `Done`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Append {
     #[prost(message, required, tag = "1")]
     pub txn: TxnId,
-    /// Unique within the transaction.
+    /// Unique within the transaction, if `set` is 0.
     #[prost(uint64, tag = "2")]
     pub number: u64,
     /// An encoded `Chunk`. The leader stores these bytes as they are.
     #[prost(bytes = "bytes", tag = "3")]
     pub chunk: Bytes,
+    /// The first chunk of a higher set discards the transaction's earlier chunks.
+    #[prost(uint32, tag = "4")]
+    pub set: u32,
+    /// The next three are as in `Lock`.
+    #[prost(message, required, tag = "5")]
+    pub requester: Requester,
+    #[prost(enumeration = "WaitPolicy", tag = "6")]
+    pub wait: i32,
+    #[prost(message, optional, boxed, tag = "7")]
+    pub kept: Option<Box<KeptLeases>>,
 }
 
-/// Writes in tables that the part has locked exclusively. No key is in two chunks.
+/// Writes of one table. No two chunks of a set have keys between each other's.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Chunk {
     #[prost(message, repeated, tag = "1")]
@@ -29,21 +42,9 @@ pub struct Chunk {
     pub span: Option<Span>,
 }
 
-/// A [`Chunk`] without its writes.
-#[derive(prost::Message)]
-struct ChunkHead {
-    #[prost(message, optional, tag = "2")]
-    span: Option<Span>,
-}
-
 impl Chunk {
     pub fn of_row(row: Bytes) -> Result<Self> {
         Self::decode(row).map_err(damaged)
-    }
-
-    /// The `span` of an encoded chunk, in memory of its own.
-    pub fn span_of(row: &[u8]) -> Result<Option<Span>> {
-        Ok(ChunkHead::decode(row).map_err(damaged)?.span)
     }
 }
 

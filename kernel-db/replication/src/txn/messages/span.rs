@@ -20,6 +20,15 @@ impl Span {
         self.to.is_empty()
     }
 
+    /// The first key after it.
+    pub fn end(&self) -> Bytes {
+        if self.is_key() {
+            [&self.from[..], &[0]].concat().into()
+        } else {
+            self.to.clone()
+        }
+    }
+
     pub fn contains(&self, key: &[u8]) -> bool {
         if self.is_key() {
             self.from == key

@@ -6,6 +6,7 @@
 //! numbers are undone.
 
 mod run;
+mod sent;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +22,7 @@ use kernel_base::scratch::{Scratch, ScratchFile, too_large};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Overtime;
-use crate::txn::messages::user_table_of;
+use crate::txn::messages::{ChunkWrite, user_table_of};
 use run::{Merge, Run, Version, Versions};
 
 /// So many runs of one level are merged into one run of the next.
@@ -39,6 +40,18 @@ pub struct Written {
     pub fresh: bool,
     /// The write number. A rollback to a mark at or below it undoes this version.
     noted: usize,
+}
+
+impl Written {
+    /// With its group.
+    pub fn into_chunk_write(self, key: Bytes) -> (u32, ChunkWrite) {
+        let write = ChunkWrite {
+            key,
+            value: self.value,
+            fresh: self.fresh,
+        };
+        (self.group, write)
+    }
 }
 
 /// What the buffer held in memory for a key.
@@ -61,22 +74,14 @@ pub struct BufferLimits {
     pub scratch: Scratch,
 }
 
-/// What a transaction has written to one table, including writes that were undone or replaced.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct TableWrites {
-    /// One of the groups.
-    pub group: u32,
-    pub count: usize,
-    pub bytes: usize,
-    /// The table's writes must be staged, because some are links.
-    pub has_links: bool,
-}
-
 pub struct Buffer {
     rows: BTreeMap<Bytes, Written>,
-    tables: BTreeMap<u32, TableWrites>,
+    /// The tables that it has written, also if that was undone, each with one of its groups.
+    tables: BTreeMap<u32, u32>,
     /// In ascending order of numbers.
     undo: Vec<Before>,
+    /// Counts writes and rollbacks.
+    revision: u64,
     /// The next write number.
     next: usize,
     /// The newest mark that a rollback may return to.
@@ -90,6 +95,8 @@ pub struct Buffer {
     /// Write numbers in the runs that were rolled back, in ascending order.
     undone: Vec<Range<usize>>,
     has_links: bool,
+    /// None once the rows of early chunks have changed.
+    sent: Option<sent::SentRows>,
     limits: BufferLimits,
     /// Of the running statement.
     pub overtime: Overtime,
@@ -101,6 +108,7 @@ impl Buffer {
             rows: BTreeMap::new(),
             tables: BTreeMap::new(),
             undo: Vec::new(),
+            revision: 0,
             next: 0,
             marked: 0,
             bytes: 0,
@@ -109,6 +117,7 @@ impl Buffer {
             spilled_to: 0,
             undone: Vec::new(),
             has_links: false,
+            sent: Some(sent::SentRows::default()),
             limits,
             overtime: Overtime::default(),
         }
@@ -118,10 +127,6 @@ impl Buffer {
         Ok(self.overtime.meter((self.limits.scratch)()?))
     }
 
-    pub fn limits(&self) -> &BufferLimits {
-        &self.limits
-    }
-
     /// Memory that it takes, roughly.
     pub fn memory(&self) -> usize {
         let entries = self.rows.len() + self.undo.len();
@@ -129,8 +134,9 @@ impl Buffer {
         self.bytes + self.undo_bytes + entries * size_of::<Before>() + indexes
     }
 
-    pub fn tables(&self) -> impl Iterator<Item = (u32, TableWrites)> {
-        self.tables.iter().map(|(table, writes)| (*table, *writes))
+    /// The written tables, each with one of its groups.
+    pub fn tables(&self) -> impl Iterator<Item = (u32, u32)> {
+        self.tables.iter().map(|(table, group)| (*table, *group))
     }
 
     /// True if it has, or has had, a write under this storage id.
@@ -144,6 +150,11 @@ impl Buffer {
             || self.has_links
             || self.bytes > self.limits.memory_bytes
             || self.rows.len() > self.limits.entry_writes
+    }
+
+    /// While this stays the same, so do the writes.
+    pub fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// The written keys, unless the buffer has spilled.
@@ -190,6 +201,7 @@ impl Buffer {
 
     pub fn rollback_to(&mut self, mark: usize) {
         self.marked = mark;
+        self.revision += 1;
         while let Some(Before { key, written, .. }) = self.undo.pop_if(|b| b.number >= mark) {
             let after = match written {
                 Some(before) => {
@@ -204,6 +216,7 @@ impl Buffer {
             }
         }
         if mark < self.spilled_to {
+            self.sent = None;
             self.undone.retain(|numbers| numbers.start < mark);
             self.undone.push(mark..self.spilled_to);
         }
@@ -243,12 +256,10 @@ impl Buffer {
             fresh: absent,
             noted: self.next,
         };
+        self.revision += 1;
         self.bytes += size(&key, &written);
         if let Some(table) = user_table_of(&key) {
-            let writes = self.tables.entry(table).or_default();
-            writes.group = group;
-            writes.count += 1;
-            writes.bytes += size(&key, &written);
+            self.tables.insert(table, group);
         }
         let before = match self.rows.entry(key.clone()) {
             Entry::Vacant(entry) => {
@@ -278,9 +289,6 @@ impl Buffer {
     /// As `write`, with a link in place of the value. The transaction is large from now on.
     pub fn write_link(&mut self, key: Bytes, group: u32, copy: &RowCopy) {
         self.has_links = true;
-        if let Some(table) = user_table_of(&key) {
-            self.tables.entry(table).or_default().has_links = true;
-        }
         self.write(key, group, Some(copy.to_link()), copy.is_new);
     }
 
@@ -305,6 +313,7 @@ impl Buffer {
         let versions = Merge::new(sources.into_iter(), false);
         let run = Run::write(self.scratch_file()?, versions, count, 0)?;
         self.runs.push(run);
+        self.sent = None;
         (self.rows, self.undo) = (BTreeMap::new(), Vec::new());
         (self.bytes, self.undo_bytes, self.spilled_to) = (0, 0, self.next);
         self.merge_runs()

@@ -12,7 +12,6 @@
 use bytes::Bytes;
 
 use super::base::is_of_branch;
-use super::escalation::RANGE_WEIGHT;
 use super::read_set::covered;
 use super::rows::WRITE;
 use super::{Got, How, Known, Need, Range, View};
@@ -30,6 +29,8 @@ use kernel_base::sequence::{Position, Series};
 use kernel_base::shared;
 use kernel_base::transaction::{RowLock, Scan};
 
+/// A range counts as so many keys.
+const RANGE_WEIGHT: usize = 10;
 /// The weight of the reads and locks of one run. It bounds the time on the leader's event loop,
 /// and the work that is wasted if the gateway has to run the statement after all.
 const WEIGHT_MAX: usize = 256;

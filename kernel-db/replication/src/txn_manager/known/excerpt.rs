@@ -40,7 +40,6 @@ impl Known {
                 ts,
                 taken_us: ts,
                 sources: Arc::default(),
-                busy: Default::default(),
                 open: None,
                 first_updater_wins: true,
                 validated: excerpt.validated,
@@ -51,6 +50,7 @@ impl Known {
                 mode: locked.mode(),
                 checked: locked.checked,
                 value: locked.value,
+                number: 0,
             };
             known.held.insert((group, locked.key), held);
         }

@@ -22,9 +22,9 @@ impl Known {
     }
 
     /// Requests for all row and range locks. None if the transaction has anything that they would not
-    /// restore: an advisory lock, row ids, a whole table, or rows that the cache has evicted.
+    /// restore: an advisory lock, row ids, or rows that the cache has evicted.
     pub fn all_locks(&self) -> Option<Vec<Need>> {
-        if !self.drawn.is_empty() || self.room_for_locks() == 0 || self.escalation.has_evicted {
+        if !self.drawn.is_empty() || self.usage.has_evicted {
             return None;
         }
         let mut keys: BTreeMap<(u32, LockMode), Vec<Bytes>> = BTreeMap::new();
@@ -50,9 +50,9 @@ impl Known {
         let mut ranges: Vec<_> = self.ranges.iter().collect();
         ranges.retain(|(range, _)| matches!(range.how, How::Newest(Some(_))));
         ranges.sort_by_key(|&(range, _)| (range.group, &range.from, &range.to, range.reverse));
-        needs.extend(ranges.into_iter().map(|(range, (_, limit))| Need::Range {
+        needs.extend(ranges.into_iter().map(|(range, cached)| Need::Range {
             range: range.clone(),
-            limit: *limit,
+            limit: cached.limit,
         }));
         Some(needs)
     }
@@ -67,9 +67,10 @@ impl Known {
                         .is_some_and(|(held, row)| is_same_row(held.value.as_ref(), row.as_ref()))
                 })
             }
-            (Need::Range { range, .. }, Got::Rows(rows)) => {
-                (self.ranges.get(range)).is_some_and(|(cached, _)| cached == rows)
-            }
+            (Need::Range { range, .. }, Got::Rows(rows)) => self
+                .ranges
+                .get(range)
+                .is_some_and(|cached| cached.rows == *rows),
             _ => false,
         }
     }

@@ -96,7 +96,6 @@ impl Known {
         key: &[u8],
         at: &Snapshot,
     ) -> Result<Option<Bytes>> {
-        at.busy.check(key)?;
         let key = Bytes::copy_from_slice(key);
         if at.validated {
             self.look_at(group, Span::key(key.clone()));
@@ -126,20 +125,22 @@ impl Known {
         loop {
             let known = |r: &&Range| {
                 let found = self.ranges.get(*r);
-                found.is_none_or(|(rows, asked)| {
-                    *asked < limit && rows.len() == *asked
-                        || !rows.iter().all(|(_, row)| self.serves(Some(row)))
+                found.is_none_or(|cached| {
+                    cached.limit < limit && cached.rows.len() == cached.limit
+                        || !cached.rows.iter().all(|(_, row)| self.serves(Some(row)))
                 })
             };
-            let missing: Vec<Range> = ranges.iter().filter(known).cloned().collect();
+            let mut missing: Vec<Range> = ranges.iter().filter(known).cloned().collect();
             if missing.is_empty() {
                 break;
             }
+            // Neighbours travel in one request.
+            missing.sort_by(|a, b| (a.group, &a.from).cmp(&(b.group, &b.from)));
             let need = |range| Need::Range { range, limit };
             self.miss(missing.into_iter().map(need).collect())?;
         }
         let rows = |r| {
-            let found = self.ranges.get(r).map(|(rows, _)| rows.as_slice());
+            let found = self.ranges.get(r).map(|cached| cached.rows.as_slice());
             let found = found.unwrap_or_default();
             found[..found.len().min(limit)].to_vec()
         };
@@ -152,7 +153,6 @@ impl Known {
         scan: Scan<'_>,
         at: &Snapshot,
     ) -> Result<Vec<Vec<Row>>> {
-        at.busy.check(scan.from)?;
         let mut parts = Vec::with_capacity(groups.len());
         let far = |g: &&u32| matches!(at.sources.get(*g), Some(Source::Node(_)));
         let remote: Vec<u32> = groups.iter().filter(far).copied().collect();

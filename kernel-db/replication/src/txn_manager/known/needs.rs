@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Snapshot;
+use crate::partition::chunk_codec::EncodedChunk;
 use crate::txn::messages::{Counted, LockMode, WaitPolicy};
 use crate::txn_manager::counters::CounterRequest;
 use crate::txn_manager::store::Row;
@@ -31,11 +32,8 @@ pub(in crate::txn_manager) enum Need {
         group: u32,
         key: Bytes,
     },
-    /// A lock on a whole table, in place of those on its rows.
-    Table {
-        table: u32,
-        mode: LockMode,
-    },
+    /// Chunks that may travel before the commit. Nothing waits for their responses yet.
+    SendChunks(Vec<EncodedChunk>),
     /// A snapshot to replace `View::Latest`. With `View::Newest` it ends the attempt.
     Snapshot,
     Counter(CounterRequest),
@@ -59,10 +57,7 @@ pub(in crate::txn_manager) enum Need {
 pub(in crate::txn_manager) enum Got {
     /// As the keys; None: left out because it is locked. True: some changed after the snapshot.
     Locked(Vec<Option<Option<Bytes>>>, bool),
-    /// `changed`: the table has changed since the snapshot.
-    Owned {
-        changed: bool,
-    },
+    Sent,
     Rows(Vec<Row>),
     Point(Option<Bytes>),
     Snapshot(Snapshot),
@@ -134,8 +129,27 @@ impl Need {
         match self.plain() {
             Self::Lock { checked, .. } => *checked,
             Self::Range { range, .. } => range.how == How::Snapshot,
-            Self::Counter(_) => false,
+            Self::Counter(_) | Self::SendChunks(_) => false,
             _ => true,
+        }
+    }
+
+    /// True if one request can serve both.
+    pub fn travels_with(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Heads(need), Self::Heads(other)) => need.travels_with(other),
+            (
+                Self::Range { range, limit },
+                Self::Range {
+                    range: next,
+                    limit: next_limit,
+                },
+            ) => {
+                matches!(range.how, How::Newest(Some(_)))
+                    && (range.group, range.reverse, range.how, limit)
+                        == (next.group, next.reverse, next.how, next_limit)
+            }
+            _ => false,
         }
     }
 

@@ -64,7 +64,7 @@ impl Known {
             self.kept = self
                 .kept
                 .saturating_sub(KEPT_OVERHEAD + span.from.len() + span.to.len());
-            self.escalation.new_spans = self.escalation.new_spans.saturating_sub(1);
+            self.usage.new_spans = self.usage.new_spans.saturating_sub(1);
         }
     }
 
@@ -79,11 +79,11 @@ impl Known {
     /// Bounds the read set of a SERIALIZABLE transaction. It replaces the spans of each table and
     /// index by one range around them, which can only add conflicts.
     fn limit_read_set(&mut self) {
-        self.escalation.new_spans += 1;
-        if self.escalation.new_spans <= self.limits.locks / 4 {
+        self.usage.new_spans += 1;
+        if self.usage.new_spans <= self.limits.locks / 4 {
             return;
         }
-        self.escalation.new_spans = 0;
+        self.usage.new_spans = 0;
         self.pushed_scans.clear();
         let bytes = |span: &Span| KEPT_OVERHEAD + span.from.len() + span.to.len();
         for spans in self.spans.values_mut() {

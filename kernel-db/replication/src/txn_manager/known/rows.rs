@@ -7,7 +7,8 @@ use bytes::Bytes;
 use super::base::is_of_branch;
 use super::sequences::{Replayed, Sequences};
 use super::{Held, How, Known, Need, Snapshot, View, range};
-use crate::txn::messages::{COUNT_PREFIX, CounterOp, LockMode, Span, WaitPolicy};
+use crate::partition::chunk_codec::EncodedChunk;
+use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy};
 use crate::txn_manager::Source;
 use crate::txn_manager::counters::CounterRequest;
 use crate::txn_manager::store::{Intent, Row, Rows};
@@ -42,12 +43,6 @@ impl Known {
         How::Newest(Some((self.read_lock(mode).mode, self.yields())))
     }
 
-    /// As [`Self::is_above_owned`], for a range within one index.
-    fn is_free_range(&mut self, group: u32, scan: Scan<'_>) -> Result<bool> {
-        let is_in_one = scan.from.get(..COUNT_PREFIX) == scan.to.get(..COUNT_PREFIX);
-        Ok(is_in_one && self.is_above_owned(group, scan.from)?)
-    }
-
     /// Runs one step on a sequence, or replays it.
     fn on_sequence<T>(&mut self, step: impl Fn(&mut Sequences) -> Replayed<T>) -> Result<T> {
         self.check()?;
@@ -70,10 +65,7 @@ impl Known {
         loop {
             let mut missing: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
             for place in keys {
-                if !self.needs_no_lock(&place.1, lock.mode)
-                    && lacks(self.held.get(place))
-                    && !self.skips(place, lock)
-                {
+                if lacks(self.held.get(place)) && !self.skips(place, lock) {
                     missing.entry(place.0).or_default().push(place.1.clone());
                 }
             }
@@ -107,9 +99,6 @@ fn snapshot_for(at: &Snapshot, intent: Intent) -> Snapshot {
 impl Rows for Known {
     fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>> {
         self.check()?;
-        if intent == Intent::Write && self.is_above_owned(group, key)? {
-            return Ok(None);
-        }
         let lock = match (&self.view, intent) {
             (_, Intent::Write) => self.read_lock(WRITE),
             (_, Intent::Reference) => self.read_lock(LockMode::KeyShare),
@@ -127,11 +116,6 @@ impl Rows for Known {
 
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>> {
         self.check()?;
-        if let ([group], Intent::Write) = (groups, intent)
-            && self.is_free_range(*group, scan)?
-        {
-            return Ok(vec![Vec::new()]);
-        }
         let how = match (&self.view, intent) {
             (_, Intent::Write | Intent::Reference) => self.range_lock(LockMode::Update),
             (View::Newest { mode, .. }, Intent::Look) => self.range_lock(*mode),
@@ -194,7 +178,7 @@ impl Rows for Known {
                 return self.ranges(far, limit).map(drop);
             }
         };
-        self.before_batch(keys, mode)?;
+        self.limit_cache_before_batch();
         let (lock, how) = (self.read_lock(mode), self.range_lock(mode));
         self.lock_missing(keys, lock, false, |held| {
             !held.is_some_and(|held| held.is_fetched_under(lock.mode))
@@ -205,13 +189,11 @@ impl Rows for Known {
 
     fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()> {
         self.check()?;
-        self.before_batch(keys, WRITE)?;
+        self.limit_cache_before_batch();
         let enough = |h: &&Held| h.is_fetched_under(WRITE);
         let mut missing: BTreeMap<u32, BTreeSet<Bytes>> = BTreeMap::new();
         for place in keys {
-            if !self.is_above_owned(place.0, &place.1)?
-                && self.held.get(place).filter(enough).is_none()
-            {
+            if self.held.get(place).filter(enough).is_none() {
                 let keys = missing.entry(place.0).or_default();
                 keys.insert(place.1.clone());
             }
@@ -233,13 +215,12 @@ impl Rows for Known {
         self.check()?;
         let limit = ranges.first().map_or(0, |(_, scan)| scan.limit);
         let how = self.range_lock(LockMode::Update);
-        let mut asked = Vec::new();
-        for (group, scan) in ranges {
-            if !self.is_free_range(*group, *scan)? {
-                asked.push(range(*group, *scan, how));
-            }
-        }
-        self.ranges(asked, limit).map(drop)
+        let asked = ranges.iter().map(|(group, scan)| range(*group, *scan, how));
+        self.ranges(asked.collect(), limit).map(drop)
+    }
+
+    fn send_chunks(&mut self, chunks: Vec<EncodedChunk>) -> Result<()> {
+        self.miss(vec![Need::SendChunks(chunks)])
     }
 
     fn base(&mut self, branch: Branch, group: u32, scan: Scan<'_>) -> Result<Vec<Row>> {
@@ -301,7 +282,7 @@ impl Rows for Known {
             WaitPolicy::Wait if self.yields() => self.read_lock(lock.mode),
             _ => self.reading(lock),
         };
-        self.before_batch(keys, lock.mode)?;
+        self.limit_cache_before_batch();
         let checked = matches!(self.view, View::Snapshot(_));
         let is_bulk = keys.len() >= BULK_KEYS_MIN
             && self.is_validated()
@@ -324,7 +305,8 @@ impl Rows for Known {
         // Nobody else can have locked a row that this transaction has inserted.
         let has_base = is_of_branch(keys);
         let weak = |held: &Held| held.mode < lock.mode && (has_base || held.value.is_some());
-        self.lock_missing(keys, lock, false, |held| held.is_some_and(weak))?;
+        let may_be_evicted = self.usage.has_evicted;
+        self.lock_missing(keys, lock, false, |held| held.map_or(may_be_evicted, weak))?;
         Ok(keys.iter().map(|key| !self.skips(key, lock)).collect())
     }
 

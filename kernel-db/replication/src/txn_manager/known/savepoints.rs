@@ -5,7 +5,6 @@
 
 use bytes::Bytes;
 
-use super::escalation::RANGE_WEIGHT;
 use super::{Known, Range, rows_bytes};
 use crate::txn::messages::{LockMode, Span};
 use kernel_base::locks::ADVISORY;
@@ -17,7 +16,7 @@ enum Grant {
     Range(Range, bool),
 }
 
-/// The grants since the first savepoint. Lock escalation bounds their number.
+/// The grants since the first savepoint. Eviction bounds their number.
 #[derive(Default)]
 pub struct Grants {
     pub subtransaction: u32,
@@ -40,12 +39,12 @@ impl Grants {
 }
 
 impl Known {
-    fn is_releasable(&self, key: &[u8], mode: LockMode) -> bool {
-        self.grants.subtransaction > self.grants.pinned && !self.escalation.covers(key, mode)
+    fn is_releasable(&self) -> bool {
+        self.grants.subtransaction > self.grants.pinned
     }
 
     pub(super) fn note_key_grant(&mut self, group: u32, key: &Bytes, mode: LockMode) {
-        if !self.is_releasable(key, mode) {
+        if !self.is_releasable() {
             return;
         }
         let place = (group, key.clone());
@@ -57,8 +56,8 @@ impl Known {
         }
     }
 
-    pub(super) fn note_range_grant(&mut self, range: &Range, mode: LockMode) {
-        if self.is_releasable(&range.from, mode) {
+    pub(super) fn note_range_grant(&mut self, range: &Range) {
+        if self.is_releasable() {
             let grant = Grant::Range(range.clone(), self.ranges.contains_key(range));
             self.grants.log.push((self.grants.subtransaction, grant));
         }
@@ -79,10 +78,9 @@ impl Known {
                     let freed = self
                         .ranges
                         .remove(&range)
-                        .map_or(0, |(rows, _)| rows_bytes(&rows));
+                        .map_or(0, |cached| rows_bytes(&cached.rows));
                     self.kept = self.kept.saturating_sub(freed);
-                    self.escalation.has_evicted |= was_cached;
-                    self.escalation.discount(&range.from, RANGE_WEIGHT);
+                    self.usage.has_evicted |= was_cached;
                     (range.group, Span::range(range.from, range.to))
                 }
             };
@@ -101,7 +99,6 @@ impl Known {
             (held.mode, held.checked) = before;
         } else {
             self.kept = self.kept.saturating_sub(held.bytes(&place.1));
-            self.escalation.discount(&place.1, 1);
             self.held.remove(place);
         }
     }

@@ -52,7 +52,7 @@ impl TxnManager {
             View::Snapshot(at) if at.taken_us + SNAPSHOT_AGE_US_MAX < self.env.wall_us() => {
                 return None;
             }
-            View::Snapshot(at) if at.first_updater_wins && at.busy.is_empty() => Some(at.ts),
+            View::Snapshot(at) if at.first_updater_wins => Some(at.ts),
             View::Snapshot(_) | View::Newest { .. } => return None,
         };
         // A whole statement travels to one other leader in a single round.

@@ -19,8 +19,9 @@ use crate::clients::{Ask, Heard, What};
 use crate::plan::Plan;
 use crate::rng::Rng;
 use kernel_base::error::{Error, Result};
+use kernel_replication::partition::attached::with_chunks;
 use kernel_replication::partition::{Now, Replica};
-use kernel_replication::txn::busy::{BusyTables, LargeCommits};
+use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::in_place::LocalLeader;
 use kernel_replication::txn::messages::{Answer, LockMode, OverlayRequest, OverlayResponse, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
@@ -294,12 +295,7 @@ impl Env for SimEnv {
         self.only_voter.borrow().contains(&group)
     }
 
-    fn latest_ts(
-        &self,
-        group: u32,
-        large: LargeCommits,
-        deadline: Instant,
-    ) -> Task<Result<(u64, BusyTables)>> {
+    fn latest_ts(&self, group: u32, large: LargeCommits, deadline: Instant) -> Task<Result<u64>> {
         let asked = self
             .clone()
             .ask_leader(group, What::SnapshotTs(large), deadline);
@@ -317,7 +313,7 @@ impl Env for SimEnv {
         ts: u64,
         large: LargeCommits,
         deadline: Instant,
-    ) -> Task<Result<(Source, BusyTables)>> {
+    ) -> Task<Result<Source>> {
         let asked = self
             .clone()
             .ask_leader(group, What::Promise(ts, large), deadline);
@@ -325,15 +321,12 @@ impl Env for SimEnv {
         Box::pin(async move {
             match asked.await? {
                 (node, Heard::Promised(promise)) if node == own => {
-                    Ok((Source::Here(promise.store), promise.busy))
+                    with_chunks(promise.store, ts).map(Source::Here)
                 }
-                (node, Heard::Promised(promise)) => Ok((
-                    Source::Node(Far {
-                        node,
-                        applied: promise.applied,
-                    }),
-                    promise.busy,
-                )),
+                (node, Heard::Promised(promise)) => Ok(Source::Node(Far {
+                    node,
+                    applied: promise.applied,
+                })),
                 (_, heard) => Err(unexpected(&heard)),
             }
         })

@@ -165,9 +165,9 @@ impl World {
         let Some((reply, is_ordered)) = gateway.pending.remove(&question) else {
             return Ok(());
         };
-        // All transactions lock these rows in one order, so none of them is ever in a cycle. A lock
-        // on the whole table, which replaces a few locks on rows, is outside that order.
-        let is_ordered = is_ordered && self.plan.gateway_locks_max() > 2;
+        // All transactions lock these rows in one order, so none of them is ever in a cycle. An
+        // escalated lock is outside that order.
+        let is_ordered = is_ordered && !self.plan.escalates();
         if is_ordered && matches!(&heard, Heard::Reply(Err(e), _) if e.sqlstate() == "40P01") {
             return Err(Error::internal("a deadlock without a cycle"));
         }

@@ -1,15 +1,16 @@
-//! The ranges of keys that leases lock, in an index.
+//! Indexes of locked ranges, in which every write finds the locks around its key.
 //!
-//! Transactions hold few range locks, but clients hold thousands of leases, and every write must find
-//! those around its key. Leased ranges are equal or disjoint, so an ordered map does that.
+//! An ordered map does that for ranges that are equal or disjoint, as those of leases are. Ranges
+//! of transactions may overlap, so they are spread over several such maps. A lookup costs one
+//! search per map, and there are about as many maps as different ranges around one key.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use bytes::Bytes;
 
-use super::locks::Holder;
-use crate::txn::messages::{Span, TxnId};
+use super::Holder;
+use crate::txn::messages::Span;
 
 #[derive(Debug)]
 struct Range {
@@ -18,19 +19,23 @@ struct Range {
     holders: Vec<Holder>,
 }
 
-/// See the module's documentation.
+/// Ranges that are equal or disjoint.
 #[derive(Debug, Default)]
-pub struct LeasedRanges(BTreeMap<Bytes, Range>);
+pub struct DisjointRanges(BTreeMap<Bytes, Range>);
 
-impl LeasedRanges {
+impl DisjointRanges {
+    fn range_around(&self, key: &[u8]) -> Option<&Range> {
+        let mut before = self.0.range::<[u8], _>((Unbounded, Included(key)));
+        let (_, range) = before.next_back()?;
+        (*key < *range.to).then_some(range)
+    }
+
     /// The holders of the range around `key`, claims first.
     pub fn around(&self, key: &[u8]) -> &[Holder] {
         if self.0.is_empty() {
             return &[];
         }
-        let mut before = self.0.range::<[u8], _>((Unbounded, Included(key)));
-        let around = before.next_back().filter(|(_, range)| *key < *range.to);
-        around.map_or(&[], |(_, range)| &range.holders)
+        self.range_around(key).map_or(&[], |range| &range.holders)
     }
 
     /// The holders of all ranges that overlap `span`.
@@ -51,7 +56,7 @@ impl LeasedRanges {
         ranges.into_iter().flatten().map(|(_, range)| range)
     }
 
-    /// True if the range is a leased one, or overlaps none.
+    /// True if the range is one of them, or overlaps none.
     pub fn admits(&self, span: &Span) -> bool {
         match self.0.get(&span.from) {
             Some(range) => range.to == span.to,
@@ -71,12 +76,59 @@ impl LeasedRanges {
         range.holders.insert(place, holder);
     }
 
-    pub fn remove(&mut self, from: &[u8], txn: TxnId) {
-        if let Some(range) = self.0.get_mut(from) {
-            range.holders.retain(|holder| holder.txn != txn);
-            if range.holders.is_empty() {
-                self.0.remove(from);
-            }
+    /// Removes one holder of exactly this range. False if it has none that is `such`.
+    pub fn remove(&mut self, span: &Span, such: impl Fn(&Holder) -> bool) -> bool {
+        let Some(range) = self
+            .0
+            .get_mut(&span.from)
+            .filter(|range| range.to == span.to)
+        else {
+            return false;
+        };
+        let Some(index) = range.holders.iter().position(such) else {
+            return false;
+        };
+        range.holders.remove(index);
+        if range.holders.is_empty() {
+            self.0.remove(&span.from);
+        }
+        true
+    }
+}
+
+/// Any ranges that are not empty.
+#[derive(Debug, Default)]
+pub struct RangeIndex(Vec<DisjointRanges>);
+
+impl RangeIndex {
+    pub fn around<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a Holder> {
+        self.0.iter().flat_map(|map| map.around(key))
+    }
+
+    pub fn overlapping<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = &'a Holder> {
+        self.0.iter().flat_map(|map| map.overlapping(span))
+    }
+
+    /// The holders of the ranges that contain all of `span`.
+    pub fn covering<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = &'a Holder> {
+        let around = self.0.iter().filter_map(|map| map.range_around(&span.from));
+        let covering = around.filter(|range| span.is_key() || span.to <= range.to);
+        covering.flat_map(|range| &range.holders)
+    }
+
+    pub fn insert(&mut self, span: Span, holder: Holder) {
+        if let Some(map) = self.0.iter_mut().find(|map| map.admits(&span)) {
+            return map.insert(span, holder);
+        }
+        let mut map = DisjointRanges::default();
+        map.insert(span, holder);
+        self.0.push(map);
+    }
+
+    pub fn remove(&mut self, span: &Span, holder: Holder) {
+        let is_same = |other: &Holder| *other == holder;
+        if self.0.iter_mut().any(|map| map.remove(span, is_same)) {
+            self.0.retain(|map| !map.0.is_empty());
         }
     }
 }
@@ -84,7 +136,7 @@ impl LeasedRanges {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::txn::messages::LockMode;
+    use crate::txn::messages::{LockMode, TxnId};
 
     fn range(from: &'static str, to: &'static str) -> Span {
         Span::range(from.into(), to.into())
@@ -100,7 +152,7 @@ mod tests {
 
     #[test]
     fn ranges_are_equal_or_disjoint_and_are_found_by_any_key_in_them() {
-        let mut ranges = LeasedRanges::default();
+        let mut ranges = DisjointRanges::default();
         for (number, from, to) in [(1, "b", "d"), (2, "d", "f"), (3, "b", "d"), (4, "x", "z")] {
             assert!(ranges.admits(&range(from, to)));
             let holder = Holder {
@@ -114,7 +166,7 @@ mod tests {
         for (from, to) in [("b", "c"), ("c", "d"), ("a", "c"), ("e", "g"), ("w", "zz")] {
             assert!(!ranges.admits(&range(from, to)), "{from} to {to}");
         }
-        ranges.remove(b"x", txn(4));
+        assert!(ranges.remove(&range("x", "z"), |holder| holder.txn == txn(4)));
         let met = |span| Vec::from_iter(ranges.overlapping(&span).map(|h| h.txn.number));
         assert_eq!(met(Span::key("c".into())), [3, 1]);
         assert_eq!(met(Span::key("d".into())), [2]);

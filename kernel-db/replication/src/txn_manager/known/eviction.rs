@@ -1,0 +1,114 @@
+//! Bounds the read cache of a large transaction.
+//!
+//! The cache may forget any row, because the leader keeps the lock and would return the same row
+//! again. It retains the rows of the newest locks, which the running batch is about to use. Of a
+//! large row it may retain only the head.
+
+use super::{How, Known, rows_bytes};
+use crate::txn::messages::user_table_of;
+use kernel_base::head;
+
+/// Bytes fetched after which rows are evicted before the next batch of keys.
+const FETCHED_BYTES_SOFT: usize = 16 << 20;
+/// Bytes fetched after which rows are evicted at once.
+const FETCHED_BYTES_HARD: usize = 64 << 20;
+
+/// How far the cache has grown.
+#[derive(Default)]
+pub struct Usage {
+    /// The locks that were granted. A cached row has the number of its lock.
+    pub locks: usize,
+    /// `locks` at the last eviction.
+    locks_before: usize,
+    /// Bytes that were added to the cache since the last eviction.
+    pub fetched_bytes: usize,
+    /// Spans that were added to the read set since it was last coarsened.
+    pub new_spans: usize,
+    /// The cache has lost rows that were read under a lock.
+    pub has_evicted: bool,
+}
+
+impl Usage {
+    /// Returns the number of a lock that a leader has granted.
+    pub fn count_lock(&mut self) -> usize {
+        self.locks += 1;
+        self.locks
+    }
+}
+
+impl Known {
+    /// The locks that the transaction may add before the cache forgets any.
+    pub fn room_for_locks(&self) -> usize {
+        (self.limits.locks / 2).saturating_sub(self.usage.locks)
+    }
+
+    /// Bounds the cache of a thread. A run on the event loop starts over, and needs all its rows.
+    pub(super) fn limit_cache(&mut self) {
+        if self.ask.is_some() {
+            self.evict_above(FETCHED_BYTES_HARD);
+        }
+    }
+
+    pub(super) fn limit_cache_before_batch(&mut self) {
+        if self.ask.is_some() {
+            self.evict_above(FETCHED_BYTES_SOFT);
+        }
+    }
+
+    pub(super) fn limit_cache_between_statements(&mut self) {
+        self.evict_above(FETCHED_BYTES_SOFT);
+    }
+
+    #[inline]
+    fn evict_above(&mut self, bytes: usize) {
+        if self.usage.fetched_bytes > bytes {
+            self.drop_large_rows();
+        }
+        if self.usage.locks - self.usage.locks_before > self.limits.locks / 2 {
+            self.drop_old_rows();
+        }
+    }
+
+    fn drop_large_rows(&mut self) {
+        self.usage.fetched_bytes = 0;
+        self.usage.has_evicted = true;
+        let mut freed: usize = self
+            .held
+            .values_mut()
+            .map(|held| held.keep_only_head())
+            .sum();
+        self.ranges.retain(|range, cached| match range.how {
+            How::Snapshot => false,
+            // SKIP LOCKED compares the rows that it locks with these.
+            How::Newest(None) => true,
+            How::Newest(Some(_)) => {
+                let bytes = rows_bytes(&cached.rows);
+                let is_large = bytes >= head::LARGE_BYTES_MIN;
+                freed += if is_large { bytes } else { 0 };
+                !is_large
+            }
+        });
+        self.points.clear();
+        self.kept = self.kept.saturating_sub(freed);
+    }
+
+    fn drop_old_rows(&mut self) {
+        self.usage.locks_before = self.usage.locks;
+        self.usage.has_evicted = true;
+        // A rollback to a savepoint could not tell any more which rows it must validate.
+        self.grants.pin();
+        let last_old = self.usage.locks.saturating_sub(self.limits.locks / 8);
+        let mut freed = 0;
+        self.held.retain(|(_, key), held| {
+            let is_old = held.number <= last_old && user_table_of(key).is_some();
+            freed += if is_old { held.bytes(key) } else { 0 };
+            !is_old
+        });
+        self.ranges.retain(|range, cached| {
+            let is_old = matches!(range.how, How::Newest(Some(_))) && cached.number <= last_old;
+            freed += if is_old { rows_bytes(&cached.rows) } else { 0 };
+            !is_old
+        });
+        self.kept = self.kept.saturating_sub(freed);
+    }
+}
