@@ -46,8 +46,8 @@ async fn changes_of_unique_keys_share_their_requests() {
         CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE, d int UNIQUE DEFERRABLE, v int);
         CREATE TABLE fired (id int PRIMARY KEY, u int UNIQUE);
         CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS
-            'BEGIN NEW.u := NEW.id; RETURN NEW; END';
-        CREATE TRIGGER fill BEFORE INSERT ON fired FOR EACH ROW EXECUTE FUNCTION fill();
+            'BEGIN NEW.u := abs(NEW.id); RETURN NEW; END';
+        CREATE TRIGGER fill BEFORE INSERT OR UPDATE ON fired FOR EACH ROW EXECUTE FUNCTION fill();
         CREATE SEQUENCE s START 1000000;
         INSERT INTO t SELECT g, 4 * g, g FROM generate_series(1, ROWS) g";
     let cases = [
@@ -75,6 +75,7 @@ async fn changes_of_unique_keys_share_their_requests() {
             "INSERT INTO fired SELECT generate_series(1, ROWS)",
             "fired WHERE u = id",
         ),
+        ("UPDATE fired SET id = -id", "fired WHERE u = -id"),
     ];
     check_requests(tables, &cases).await;
 }

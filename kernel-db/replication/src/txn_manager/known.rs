@@ -534,6 +534,7 @@ impl Known {
             scans.quota().count_remote_lookups(asked.len() as u64);
         }
         let got = ask(asked)?;
+        self.usage.note_fetch();
         self.learn(needs.clone(), got)?;
         self.check_refused(&needs)
     }

@@ -69,6 +69,10 @@ pub(super) trait Rows {
     fn send_chunks(&mut self, _chunks: Vec<EncodedChunk>) -> Result<()> {
         Ok(())
     }
+    /// True if rows are read under locks, even with `Intent::Look`.
+    fn locks_all_reads(&self) -> bool {
+        false
+    }
     /// As `Property::SeesOneMoment`.
     fn are_of_one_moment(&self) -> bool {
         false
@@ -271,10 +275,16 @@ impl<'a> TxnStore<'a> {
                     .map(|group| (group, *scan)),
             );
         }
-        for some in keys.chunks(RANGES_AT_ONCE) {
+        let takes_locks = self.intent == Intent::Reference || self.rows.locks_all_reads();
+        let at_once = if takes_locks {
+            usize::MAX
+        } else {
+            RANGES_AT_ONCE
+        };
+        for some in keys.chunks(at_once) {
             self.rows.prefetch(some, &[], self.intent)?;
         }
-        let mut pieces = parts.chunks(RANGES_AT_ONCE);
+        let mut pieces = parts.chunks(at_once);
         pieces.try_for_each(|some| self.rows.prefetch(&[], some, self.intent))
     }
 

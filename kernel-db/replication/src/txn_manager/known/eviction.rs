@@ -12,6 +12,8 @@ use kernel_base::head;
 const FETCHED_BYTES_SOFT: usize = 16 << 20;
 /// Bytes fetched after which rows are evicted at once.
 const FETCHED_BYTES_HARD: usize = 64 << 20;
+/// A batch of writes announces its rows, keys and unique values in up to so many fetches.
+const FETCHES_OF_BATCH: usize = 8;
 
 /// How far the cache has grown.
 #[derive(Default)]
@@ -20,6 +22,8 @@ pub struct Usage {
     pub locks: usize,
     /// `locks` at the last eviction.
     locks_before: usize,
+    /// `locks` before each of a thread's last fetches, oldest first.
+    locks_before_fetches: [usize; FETCHES_OF_BATCH],
     /// Bytes that were added to the cache since the last eviction.
     pub fetched_bytes: usize,
     /// Spans that were added to the read set since it was last coarsened.
@@ -33,6 +37,11 @@ impl Usage {
     pub fn count_lock(&mut self) -> usize {
         self.locks += 1;
         self.locks
+    }
+
+    pub fn note_fetch(&mut self) {
+        self.locks_before_fetches.rotate_left(1);
+        self.locks_before_fetches[FETCHES_OF_BATCH - 1] = self.locks;
     }
 }
 
@@ -97,7 +106,10 @@ impl Known {
         self.usage.has_evicted = true;
         // A rollback to a savepoint could not tell any more which rows it must validate.
         self.grants.pin();
-        let last_old = self.usage.locks.saturating_sub(self.limits.locks / 8);
+        let mut last_old = self.usage.locks.saturating_sub(self.limits.locks / 8);
+        if self.ask.is_some() {
+            last_old = last_old.min(self.usage.locks_before_fetches[0]);
+        }
         let mut freed = 0;
         self.held.retain(|(_, key), held| {
             let is_old = held.number <= last_old && user_table_of(key).is_some();

@@ -266,6 +266,10 @@ impl Rows for Known {
         self.scans.as_mut().ok_or_else(missing)?.start(request)
     }
 
+    fn locks_all_reads(&self) -> bool {
+        matches!(self.view, View::Newest { .. })
+    }
+
     fn are_of_one_moment(&self) -> bool {
         matches!(&self.view, View::Snapshot(at) if at.first_updater_wins)
     }

@@ -306,7 +306,7 @@ pub(super) fn check_untouched(
     verb: &str,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    let may_have_changed = rules.triggers.iter().any(|own| own.call.trigger.is_before)
+    let may_have_changed = rules.has_before_trigger()
         || ctx.has_earlier_writes() && ctx.was_written_by_callee(&keys::row_key(&rules.table, old));
     if !may_have_changed {
         return Ok(());

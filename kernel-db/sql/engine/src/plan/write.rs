@@ -103,6 +103,11 @@ impl RowRules {
     }
 
     #[inline]
+    pub fn has_before_trigger(&self) -> bool {
+        self.triggers.iter().any(|own| own.call.trigger.is_before)
+    }
+
+    #[inline]
     pub fn has_before_row_trigger(&self) -> bool {
         self.triggers.iter().any(|trigger| trigger.is(true, true))
     }

@@ -194,12 +194,27 @@ impl RowWriter<'_> {
             && (rules.changes_key || rules.table.indexes.iter().any(is_computed_key))
     }
 
+    /// After a BEFORE trigger, a write reads its row again to see whether the trigger has changed it.
+    fn announce_rereads(self, rows: &[Row], ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let table = &self.rules.table;
+        if rows.len() < 2
+            || !self.rules.has_before_trigger()
+            || table.is_view
+            || !ctx.store.kind().takes_locks()
+        {
+            return Ok(());
+        }
+        let keys: Vec<_> = rows.iter().map(|row| lock_of(table, row)).collect();
+        ctx.store.announce(Purpose::Write, &keys, &[])
+    }
+
     /// Announces the claims of deleting `rows`.
     pub(in crate::exec) fn announce_deletes(
         self,
         rows: &[Row],
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
+        self.announce_rereads(rows, ctx)?;
         if rows.len() < 2 || !self.deletes_have_claims(ctx) {
             return Ok(());
         }
@@ -228,6 +243,7 @@ impl RowWriter<'_> {
         mut compute: impl FnMut(&mut ExecCtx<'c>, &mut Row) -> Result<Row>,
         mut write: impl FnMut(&mut ExecCtx<'c>, Row, Row) -> Result<()>,
     ) -> Result<()> {
+        self.announce_rereads(&rows, ctx)?;
         if !looks_ahead || rows.len() < 2 || !self.updates_have_claims(ctx) {
             return rows.into_iter().try_for_each(|mut old| {
                 let new = compute(ctx, &mut old)?;
