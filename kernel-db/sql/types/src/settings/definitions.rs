@@ -9,6 +9,9 @@ use super::{AS_OF, Check, Definition, SERVER_VERSION, as_of};
 use crate::text_search::{CONFIG_SETTING, config_setting};
 use crate::time::style::{date_style_setting, interval_style_setting, time_zone_setting};
 
+/// The usual `statement_timeout_ms` of a node. A connection shows another one in its context.
+const STATEMENT_TIMEOUT_MS: &str = "30000";
+
 const fn fixed(name: &'static str, default: &'static str, kind: &'static str) -> Definition {
     Definition {
         name,
@@ -210,7 +213,7 @@ pub(super) static GENERAL: &[Definition] = &[
     }),
     fixed("ssl", "off", "bool"),
     reported(always_on("standard_conforming_strings")),
-    time("statement_timeout", "30000"),
+    time("statement_timeout", STATEMENT_TIMEOUT_MS),
     flag("synchronize_seqscans", "on"),
     free("synchronous_commit", "on", "enum", synchronous_commit),
     free("tcp_keepalives_count", "6", "integer", integer),
