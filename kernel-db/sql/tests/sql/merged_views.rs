@@ -75,6 +75,7 @@ fn a_subquery_that_does_more_or_is_fenced_stays_a_subquery() {
         "SELECT c, c FROM (SELECT (SELECT max(id) FROM u WHERE u.t < n) AS c FROM t) s",
         "SELECT loud FROM u LEFT JOIN v ON v.id = u.t",
         "SELECT * FROM v FOR UPDATE",
+        "SELECT loud FROM v ORDER BY id DESC LIMIT 1",
     ] {
         assert!(db.explain(sql).contains("Subquery Scan"), "{sql}");
     }

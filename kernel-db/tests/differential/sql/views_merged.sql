@@ -79,7 +79,7 @@ SELECT twice, rank() OVER (ORDER BY count(*), twice), generate_series(1, 2) FROM
 CREATE SEQUENCE s;
 SELECT a = b FROM (SELECT x AS a, x AS b FROM (SELECT nextval('s') AS x FROM t) i) o;
 SELECT count(*) FROM (SELECT nextval('s') FROM t) i, u;
-SELECT currval('s');
+SELECT nextval('s');
 SELECT count(*) FROM (SELECT DISTINCT grp FROM t) d;
 SELECT * FROM (SELECT id FROM t ORDER BY id LIMIT 2) l WHERE id > 1;
 WITH w AS MATERIALIZED (SELECT word FROM t JOIN u ON u.t = t.id) SELECT * FROM w WHERE word::int > 1;

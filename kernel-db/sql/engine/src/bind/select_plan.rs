@@ -40,9 +40,20 @@ impl Bound {
 impl Binder<'_> {
     pub(super) fn plan_select(&mut self, bound: Bound, limited: bool) -> Result<Query> {
         let mut select = self.unplanned_select(bound)?;
-        if !self.is_under_locks {
-            select.merge_subqueries();
+        if self.is_under_locks {
+            return Ok(self.planned(select, limited));
         }
+        let written = (limited && select.sorts_one_view()).then(|| select.clone());
+        select.merge_subqueries();
+        let merged = self.planned(select, limited);
+        Ok(match written {
+            Some(written) if written.sorts_better_than(&merged) => self.planned(written, limited),
+            _ => merged,
+        })
+    }
+
+    /// Chooses the order of the joins and the access paths.
+    fn planned(&self, mut select: Select, limited: bool) -> Query {
         select.from.conditions = common_conditions(std::mem::take(&mut select.from.conditions));
         join_order::reorder(&mut select);
         let Select { from, mut query } = select;
@@ -58,7 +69,7 @@ impl Binder<'_> {
         }
         plan_from(&mut query, from, limited);
         query.late = late_places(&query);
-        Ok(query)
+        query
     }
 
     /// Plans all that follows FROM and WHERE.

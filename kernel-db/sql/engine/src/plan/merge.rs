@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use super::join::Reads;
 use super::places::{Select, replace_places};
-use super::{Expr, JoinKind, QueryBody, Source, Step, TABLES_MAX, Unplanned};
+use super::{Expr, JoinKind, Query, QueryBody, Source, Step, TABLES_MAX, Unplanned};
 
 /// The largest computed column that is merged. Nested views would otherwise add up their depths.
 const COLUMN_NODES_MAX: usize = 64;
@@ -44,6 +44,33 @@ impl Select {
                 plain.merge_into(self);
             }
         }
+    }
+
+    /// True if it has an ORDER BY, and its FROM is a single view.
+    pub fn sorts_one_view(&self) -> bool {
+        let is_view = |source: &Source| matches!(source, Source::Query(own) if own.view.is_some());
+        !self.query.sort.is_empty()
+            && matches!(&self.from.steps[..], [only] if is_view(&only.source))
+    }
+
+    /// True if `merged`, this SELECT after merging, still sorts, and computes a column of the view for
+    /// each sorted row. Over the unmerged view, a batch plan computes it only for the rows within LIMIT.
+    pub fn sorts_better_than(&self, merged: &Query) -> bool {
+        let (
+            QueryBody::Select {
+                project: written, ..
+            },
+            QueryBody::Select { project, .. },
+        ) = (&self.query.body, &merged.body)
+        else {
+            return false;
+        };
+        let is_computed = |at: usize| {
+            matches!(written[at], Expr::Column(_))
+                && !matches!(project[at], Expr::Column(_))
+                && merged.sort.iter().all(|key| key.column != at)
+        };
+        !merged.sort.is_empty() && (0..project.len()).any(is_computed)
     }
 }
 

@@ -6,6 +6,7 @@ use super::{Expr, Query, QueryBody, Source, Unplanned};
 pub(super) type Replacement<'r> = &'r dyn Fn(usize) -> Expr;
 
 /// A SELECT whose access paths are not chosen yet.
+#[derive(Clone)]
 pub struct Select {
     pub from: Unplanned,
     /// The other clauses. Its only steps are the set-returning functions that follow those of FROM.

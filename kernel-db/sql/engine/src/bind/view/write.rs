@@ -152,17 +152,18 @@ impl Binder<'_> {
             .hint("create an INSTEAD OF trigger on the view")
         };
         let (planned, query) = (self.view_query(view)?, parse_query(&view.query)?);
-        let is_plain = matches!(&planned.body, QueryBody::Select { grouping: None, windows, steps, .. }
-            if windows.is_empty() && steps.len() == 1)
+        let is_plain = matches!(&planned.body, QueryBody::Select { grouping: None, windows, .. }
+            if windows.is_empty())
             && planned.sets.is_empty()
             && (planned.limit.is_none() && planned.offset.is_none() && query.with.is_none());
         let SetExpr::Select(mut select) = *query.body else {
             return Err(refused());
         };
+        let has_one_relation = matches!(&select.from[..], [only] if only.joins.is_empty());
         let from = select
             .from
             .pop()
-            .filter(|_| is_plain && select.distinct.is_none());
+            .filter(|_| is_plain && has_one_relation && select.distinct.is_none());
         let Some(TableFactor::Table {
             name,
             alias,
