@@ -112,6 +112,8 @@ pub(super) struct Work {
     pub owned: Owned,
     /// The leases that the last run has named.
     pub kept_leases: Option<Box<KeptLeases>>,
+    /// An earlier attempt has shown that the body needs a thread.
+    pub is_long: bool,
     /// A placeholder for the work that a thread has. It stays if the thread is given up.
     pub lost: bool,
 }
@@ -180,6 +182,7 @@ impl Work {
             extra: Vec::new(),
             owned: Owned::default(),
             kept_leases: None,
+            is_long: false,
             lost: false,
         }
     }
@@ -262,7 +265,7 @@ impl TxnManager {
         job: &Arc<Job<B>>,
     ) -> Result<B::Output> {
         // The buffer of a large transaction may have to read files.
-        let rounds = if work.buffer.is_large() {
+        let rounds = if work.is_long || work.buffer.is_large() {
             0
         } else {
             ROUNDS_INLINE
@@ -355,6 +358,7 @@ impl TxnManager {
             sent.map_err(|_| gone())?;
             response.recv().unwrap_or_else(|_| Err(gone()))
         })));
+        work.known.forget_inline_reads();
         work.known.scans = self.snapshot_scans(&work.known.view, job);
         if let Some(scans) = work.known.scans.as_mut().filter(|_| job.body.writes()) {
             scans.quota().lift();

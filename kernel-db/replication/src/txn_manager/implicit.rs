@@ -35,7 +35,7 @@ use kernel_base::fingerprint::Fingerprint;
 /// Failed attempts on a snapshot after which the transaction waits for its read locks.
 const SNAPSHOT_FAILURES_MAX: u32 = 2;
 /// Rows that an attempt scans under locks before it starts over on a snapshot.
-const LOCKED_SCAN_ROWS_MAX: usize = 4096;
+const LOCKED_SCAN_ROWS_MAX: usize = 2048;
 /// Runs of a long attempt, after which the next attempt reads under locks.
 const LONG_RUNS_MAX: u32 = 4;
 /// Longest pause before another attempt, in microseconds.
@@ -195,6 +195,7 @@ impl TxnManager {
             let sequences = std::mem::take(&mut work.known.sequences);
             work = self.new_work();
             work.known.sequences = sequences;
+            work.is_long = strategy.is_long;
             if error.sqlstate() == sqlstate::SERIALIZATION_FAILURE {
                 let failures = strategy.snapshot_failures + strategy.lock_failures;
                 let most = (500 << failures.min(5)).min(PAUSE_US_MAX);
@@ -213,7 +214,7 @@ impl TxnManager {
     ) -> Result<Finished<B::Response>, Failed> {
         let (job, body) = (&txn.job, &txn.job.body);
         let ran = if strategy.on_snapshot {
-            Box::pin(self.drive_on_snapshot(holds, work, job, strategy.is_long)).await
+            Box::pin(self.drive_on_snapshot(holds, work, job)).await
         } else {
             work.known.locked_scan_rows_max = strategy.locked_scan_rows_max(body);
             self.drive(holds, work, job, strategy.locking()).await
@@ -282,11 +283,11 @@ impl TxnManager {
         holds: &mut Holds,
         work: &mut Work,
         job: &Arc<Job<B>>,
-        is_long: bool,
     ) -> Result<B::Output, Failure> {
         let groups: Vec<u32> = (1..=self.partitions()).collect();
         let mut locked_ranges = Vec::new();
         let mark = work.buffer.mark();
+        let is_long = work.is_long;
         let runs_max = if is_long { LONG_RUNS_MAX } else { u32::MAX };
         for _ in 0..runs_max {
             let fresh = self.within(

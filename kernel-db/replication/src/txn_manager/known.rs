@@ -197,6 +197,8 @@ pub(super) struct Known {
     /// What a SERIALIZABLE transaction has looked at, by group.
     spans: BTreeMap<u32, BTreeSet<Span>>,
     pushed_scans: read_set::PushedScans,
+    /// What the statement has added to `spans` on the event loop.
+    inline_reads: Vec<(u32, Span)>,
     /// Rows that a run may scan under range locks before it asks for a snapshot. None: any number.
     pub locked_scan_rows_max: Option<usize>,
     locked_scan_rows: usize,
@@ -233,6 +235,7 @@ impl Known {
             scans: None,
             spans: BTreeMap::new(),
             pushed_scans: BTreeMap::new(),
+            inline_reads: Vec::new(),
             locked_scan_rows_max: None,
             locked_scan_rows: 0,
             kept: 0,
@@ -266,6 +269,7 @@ impl Known {
         self.skipped.clear();
         self.refused.clear();
         self.needs.clear();
+        self.inline_reads.clear();
     }
 
     /// The row ids and sequence values that the last run has used are not used again.

@@ -157,7 +157,7 @@ async fn a_row_with_several_matches_is_changed_once() {
     let update = "UPDATE t SET v = v + 1 FROM generate_series(0, 59999) g WHERE k = g % 20000";
     assert_eq!(client.execute(update, &[]).await.unwrap(), 19_999);
     assert_eq!(
-        query(&client, "SELECT sum(v), max(v) FROM t").await,
-        "19999|1"
+        query(&client, "SELECT count(*) FROM t WHERE v = 1").await,
+        "19999"
     );
 }

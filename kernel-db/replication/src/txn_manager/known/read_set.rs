@@ -68,10 +68,20 @@ impl Known {
         }
     }
 
+    /// A statement that moves to a thread starts over, and may then scan inside the partitions.
+    pub fn forget_inline_reads(&mut self) {
+        for (group, span) in std::mem::take(&mut self.inline_reads) {
+            self.forget_read(group, &span);
+        }
+    }
+
     fn add_read(&mut self, group: u32, span: Span) {
         let bytes = KEPT_OVERHEAD + span.from.len() + span.to.len();
-        if self.spans.entry(group).or_default().insert(span) {
+        if self.spans.entry(group).or_default().insert(span.clone()) {
             self.kept += bytes;
+            if self.ask.is_none() {
+                self.inline_reads.push((group, span));
+            }
             self.limit_read_set();
         }
     }
@@ -85,6 +95,7 @@ impl Known {
         }
         self.usage.new_spans = 0;
         self.pushed_scans.clear();
+        self.inline_reads.clear();
         let bytes = |span: &Span| KEPT_OVERHEAD + span.from.len() + span.to.len();
         for spans in self.spans.values_mut() {
             let mut merged: Vec<Span> = Vec::new();

@@ -134,7 +134,8 @@ impl Rows for Known {
         let asked = groups.iter().map(|g| range(*g, scan, how));
         let parts = self.ranges(asked.collect(), scan.limit)?;
         if matches!(intent, Intent::Look | Intent::Lock(_)) && !self.avoids_waits {
-            self.locked_scan_rows += parts.iter().map(Vec::len).sum::<usize>();
+            // The merge uses about as many rows as the longest part has.
+            self.locked_scan_rows += parts.iter().map(Vec::len).max().unwrap_or(0);
             if self
                 .locked_scan_rows_max
                 .is_some_and(|max| self.locked_scan_rows > max)
