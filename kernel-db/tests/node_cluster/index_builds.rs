@@ -41,8 +41,10 @@ async fn start(nodes: usize) -> (Cluster, Client, u16) {
 
 /// Compares the rows of `t` with their entries in both directions. `indexes` have one for each row.
 async fn check(client: &Client, indexes: u64) {
-    let id = query(client, "SELECT 't'::regclass::oid").await;
-    let id: i64 = id.parse().unwrap();
+    let listed = client.query_one("CHECK TABLES", &[]).await.unwrap();
+    let tables: Vec<Value> = serde_json::from_str(listed.get("tables")).unwrap();
+    let table = tables.iter().find(|table| table["table"] == "t").unwrap();
+    let id = table["id"].as_i64().unwrap();
     let mut next = Some(Vec::<u8>::new());
     let mut entries = 0;
     while let Some(cursor) = next {
@@ -95,6 +97,21 @@ async fn indexes_match_their_table_after_each_kind_of_change() {
         beside(build, &write).await;
     }
     check(&client, 3).await;
+}
+
+/// The chunks of these statements delete entries that are not stored yet.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_index_matches_its_table_after_a_change_of_most_rows() {
+    let (cluster, client, _) = start(2).await;
+    let writer = cluster.connect(2).await;
+    let change = async {
+        eventually(&writer, UNFINISHED, |count| count == "1").await;
+        query(&writer, "UPDATE t SET u = u * (1 - k % 2 * 2), other = 1").await;
+        query(&writer, "DELETE FROM t WHERE k % 3 = 0").await;
+    };
+    let build = query(&client, "CREATE UNIQUE INDEX ON t (slow(k, u))");
+    tokio::join!(build, change);
+    check(&client, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
