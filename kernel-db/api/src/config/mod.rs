@@ -219,10 +219,9 @@ settings! {
     batches_in_flight_max: u32 = 3;
     /// Transactions that may wait in one partition. Further requests fail with SQLSTATE 53300.
     queue_max: u32 = 16_384;
-    /// Rows and ranges of one partition that multi-partition and explicit transactions may lock.
-    /// One transaction that needs more fails with SQLSTATE 54000, and several that need more
-    /// together fail with 53200. A much larger commit would block the leader until its followers
-    /// start an election.
+    /// Locks that multi-partition and explicit transactions may hold in one partition. Further
+    /// requests fail with SQLSTATE 53200. Of one transaction's locks on rows, only the first 1,024
+    /// count. The others share 320 bytes for each unit of this setting, and then become ranges.
     locks_max: u64 = 100_000;
     /// Bytes of recently changed keys that one partition retains to validate the reads of
     /// SERIALIZABLE transactions at commit. A transaction older than the retained keys fails with
