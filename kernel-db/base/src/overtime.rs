@@ -1,6 +1,6 @@
 //! Extra time for a statement that writes much, so that the node's default timeout does not bound
 //! the size of a transaction. The statement earns it by writing temporary files, by streaming its
-//! result, or by its progress through a branch.
+//! result, or by its progress through a branch or a large commit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -41,7 +41,7 @@ const DIRECT_WRITES_MAX: usize = 4096;
 const CHUNKS_IN_FLIGHT: usize = 8;
 /// Steps of the resolution that are under way in one partition.
 const STEPS_IN_FLIGHT: usize = 2;
-/// For a partition without a leader to get one, and the least time that one chunk gets.
+/// For a partition without a leader to get one.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
 /// Before a request is repeated that found the log full.
 const BUSY_PAUSE: Duration = Duration::from_millis(5);

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, Schema};
+use crate::cluster::{Cluster, MAINTENANCE_TIMEOUT, Schema};
 use kernel_base::error::Result;
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
@@ -85,7 +85,8 @@ impl Repartitioning {
 
     async fn commit_layout(&self, mut txn: Explicit, mut rows: CommitRows) -> Result<()> {
         txn.write_schema(&rows.version_row, std::mem::take(&mut rows.writes));
-        txn.commit_locked(None, &bounds(Duration::ZERO)).await?;
+        txn.commit_locked(None, &bounds(MAINTENANCE_TIMEOUT))
+            .await?;
         self.schema.publish(rows).await;
         Ok(())
     }

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 
-use super::{BUSY_PAUSE, CHUNKS_IN_FLIGHT, LEADER_WITHIN, is_busy};
+use super::{BUSY_PAUSE, CHUNKS_IN_FLIGHT, is_busy};
 use crate::partition::chunk_codec::EncodedChunk;
 use crate::txn::messages::{Answer, Append, WaitPolicy, Work as Message};
 use crate::txn_manager::drive::Work;
@@ -155,17 +155,14 @@ impl TxnManager {
         }
     }
 
-    /// A commit that makes progress outlasts its statement's deadline. A wait for a lock does not.
+    /// Each logged chunk earns time, so the node's default timeout ends only a commit that stalls.
     async fn append(
         self: &Rc<Self>,
         holds: &Holds,
         chunk: EncodedChunk,
         bounds: &Bounds,
     ) -> Result<()> {
-        let bounds = &Bounds {
-            deadline: bounds.deadline.max(self.now() + LEADER_WITHIN),
-            ..bounds.clone()
-        };
+        let began = self.now();
         let group = chunk.group;
         loop {
             let append = self.append_request(holds, &chunk);
@@ -173,6 +170,7 @@ impl TxnManager {
             let asked = self.request(holds, group, Message::Append(append), requester, bounds);
             match self.within(bounds, Box::pin(asked)).await {
                 Ok(Answer::Locked(locked)) => {
+                    bounds.overtime.earn(self.now() - began);
                     return holds.given(group, (locked.term, locked.epoch));
                 }
                 Ok(_) => return Err(unexpected(group)),
