@@ -6,12 +6,14 @@
 
 use super::{How, Known, rows_bytes};
 use crate::txn::messages::user_table_of;
-use kernel_base::head;
+use kernel_base::{head, meter};
 
-/// Bytes fetched after which rows are evicted before the next batch of keys.
-const FETCHED_BYTES_SOFT: usize = 16 << 20;
-/// Bytes fetched after which rows are evicted at once.
-const FETCHED_BYTES_HARD: usize = 64 << 20;
+/// Bytes fetched after which rows are evicted at once. The statement's share of memory chooses
+/// between these bounds.
+const FETCHED_BYTES_MIN: usize = 8 << 20;
+const FETCHED_BYTES_MAX: usize = 64 << 20;
+/// Between two batches of keys, rows are evicted after this part of those bytes.
+const EARLY_DIVISOR: usize = 4;
 /// A batch of writes announces its rows, keys and unique values in up to so many fetches.
 const FETCHES_OF_BATCH: usize = 8;
 
@@ -54,24 +56,31 @@ impl Known {
     /// Bounds the cache of a thread. A run on the event loop starts over, and needs all its rows.
     pub(super) fn limit_cache(&mut self) {
         if self.ask.is_some() {
-            self.evict_above(FETCHED_BYTES_HARD);
+            self.evict(1);
         }
     }
 
     pub(super) fn limit_cache_before_batch(&mut self) {
         if self.ask.is_some() {
-            self.evict_above(FETCHED_BYTES_SOFT);
+            self.evict(EARLY_DIVISOR);
         }
     }
 
     pub(super) fn limit_cache_between_statements(&mut self) {
-        self.evict_above(FETCHED_BYTES_SOFT);
+        self.evict(EARLY_DIVISOR);
     }
 
     #[inline]
-    fn evict_above(&mut self, bytes: usize) {
-        if self.usage.fetched_bytes > bytes {
-            self.drop_large_rows();
+    fn evict(&mut self, divisor: usize) {
+        if self.usage.fetched_bytes > FETCHED_BYTES_MIN / divisor {
+            let share = usize::try_from(meter::spill_bytes()).unwrap_or(usize::MAX);
+            let bytes_max = share.clamp(FETCHED_BYTES_MIN, FETCHED_BYTES_MAX);
+            if self.usage.fetched_bytes > bytes_max / divisor {
+                self.drop_large_rows();
+                if self.kept > bytes_max {
+                    self.drop_old_rows();
+                }
+            }
         }
         if self.usage.locks - self.usage.locks_before > self.limits.locks / 2 {
             self.drop_old_rows();

@@ -221,6 +221,8 @@ impl Rows for Known {
     }
 
     fn send_chunks(&mut self, chunks: Vec<EncodedChunk>) -> Result<()> {
+        // The event loop frees them.
+        kernel_base::meter::hand_over(chunks.iter().map(|chunk| chunk.bytes.len()).sum());
         self.miss(vec![Need::SendChunks(chunks)])
     }
 
