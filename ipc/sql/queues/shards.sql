@@ -129,18 +129,20 @@ END
 $$;
 
 -- Deletes up to 500 messages and a packed range, or up to 500 dead letters, with ids up to in_last_id.
--- Returns their number.
+-- Returns their number. With the greatest possible id, as in mq.purge, it deletes up to 20,000:
+-- each call passes over the rows that the earlier calls of its transaction have deleted.
 CREATE OR REPLACE FUNCTION mq.purge_at(in_home text, in_shard text, in_dead bool, in_last_id int8)
 RETURNS int4 LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     m      record;
+    most   int4 := CASE in_last_id WHEN 9223372036854775807 THEN 20000 ELSE 500 END;
     purged int4 := 0;
     freed  int8 := 0;
 BEGIN
     PERFORM mq.lock_shard(in_home, in_shard);
     IF in_dead THEN
         FOR m IN SELECT id, size FROM mq.dead_letter WHERE home = in_home AND shard = in_shard AND id <= in_last_id
-                 ORDER BY id LIMIT 500 LOOP
+                 ORDER BY id LIMIT most LOOP
             DELETE FROM mq.dead_letter WHERE home = in_home AND shard = in_shard AND id = m.id;
             purged := purged + 1;
             freed := freed + m.size;
@@ -150,7 +152,7 @@ BEGIN
     END IF;
     purged := mq.purge_packed(in_home, in_shard, in_last_id);
     FOR m IN SELECT id, size FROM mq.message WHERE home = in_home AND shard = in_shard AND id <= in_last_id
-             ORDER BY id LIMIT 500 LOOP
+             ORDER BY id LIMIT most LOOP
         PERFORM mq.retire(in_home, in_shard, m.id, NULL, false);
         purged := purged + 1;
     END LOOP;

@@ -183,15 +183,17 @@ impl<'a> TxnStore<'a> {
         let end = out.len().saturating_add(scan.limit);
         let groups = self.groups(scan.slot);
         let (mut from, mut to) = (scan.from.to_vec(), scan.to.to_vec());
+        let mut limit = scan.limit;
         while out.len() < end && from < to {
             let piece = Scan {
                 from: &from,
                 to: &to,
+                limit,
                 ..scan
             };
             let parts = self.rows.scan(&groups, piece, intent)?;
             // A full part says nothing about what comes after its last row.
-            let full = parts.iter().filter(|p| p.len() >= scan.limit);
+            let full = parts.iter().filter(|p| p.len() >= limit);
             let ends = full.filter_map(|p| p.last().map(|(key, _)| key.clone()));
             let edge = if scan.reverse { ends.max() } else { ends.min() };
             let (part_from, part_to) = match (&edge, scan.reverse) {
@@ -203,6 +205,9 @@ impl<'a> TxnStore<'a> {
             if let Some(edge) = &edge {
                 let is_known = |(key, _): &Row| in_order(key, edge, scan.reverse).is_le();
                 stored.truncate(stored.partition_point(is_known));
+            }
+            if edge.is_some() && intent == Intent::Look {
+                limit = next_piece_rows(limit, &stored);
             }
             let own = self.buffer.range(&part_from, &part_to, scan.reverse);
             // A row without a primary key is written in the transaction's home partition, which
@@ -347,6 +352,16 @@ fn merge(
     out.extend(stored);
     out.truncate(end);
     Ok(())
+}
+
+/// A scan needs a further piece only if the transaction has deleted rows, and more may follow.
+fn next_piece_rows(limit: usize, last_piece: &[Row]) -> usize {
+    const GROWING_BYTES_MAX: usize = 32 << 10;
+    let bytes = last_piece.iter().map(|(key, row)| key.len() + row.len());
+    if bytes.sum::<usize>() < GROWING_BYTES_MAX {
+        return limit.saturating_mul(2);
+    }
+    limit
 }
 
 /// The first key above `key`.

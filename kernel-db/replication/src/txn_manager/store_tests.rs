@@ -12,7 +12,11 @@ use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, RowWrite, Scan, Slot, Store};
 
 /// Rows of three partitions: key `n` belongs to slot `n`.
-struct Base(BTreeMap<Bytes, Bytes>);
+#[derive(Default)]
+struct Base {
+    rows: BTreeMap<Bytes, Bytes>,
+    scans: usize,
+}
 
 fn group_of(slot: Slot) -> u32 {
     u32::from(slot) % 3 + 1
@@ -48,12 +52,13 @@ impl Rows for Base {
 
     fn get(&mut self, group: u32, key: &[u8], _: Intent) -> Result<Option<Bytes>> {
         let here = group_of(slot(key)) == group;
-        Ok(self.0.get(key).filter(|_| here).cloned())
+        Ok(self.rows.get(key).filter(|_| here).cloned())
     }
 
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, _: Intent) -> Result<Vec<Vec<Row>>> {
+        self.scans += 1;
         let of = |group: &u32| {
-            let rows = self.0.iter().filter(|(k, _)| {
+            let rows = self.rows.iter().filter(|(k, _)| {
                 group_of(slot(k)) == *group && scan.from <= &k[..] && &k[..] < scan.to
             });
             let mut rows: Vec<Row> = rows.map(|(k, v)| (k.clone(), v.clone())).collect();
@@ -141,6 +146,22 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
+#[test]
+fn a_scan_passes_own_deletions_in_growing_pieces() {
+    let rows = (0..=255).map(|n| (key(n), Bytes::new())).collect();
+    let mut base = Base { rows, scans: 0 };
+    let mut buffer = buffer(1 << 20);
+    let mut store = TxnStore::new(&mut buffer, &mut base, 3, &[1, 2, 3], false);
+    for n in 0..250 {
+        store.write(&key(n), Some(n.into()), RowWrite::Delete).unwrap();
+    }
+    let first = Scan { from: b"k", to: b"l", reverse: false, limit: 1, slot: None };
+    let mut found = Vec::new();
+    store.scan(first, &mut found).unwrap();
+    assert_eq!(found, [(key(250), Bytes::new())]);
+    assert!(base.scans <= 8, "{}", base.scans);
+}
+
 proptest! {
     #[test]
     fn a_transaction_reads_what_it_wrote_over_what_is_there(
@@ -150,7 +171,7 @@ proptest! {
         let base: BTreeMap<Bytes, Bytes> =
             base.into_iter().map(|(k, v)| (key(k), Bytes::from(vec![v]))).collect();
         let mut model = base.clone();
-        let mut rows = Base(base);
+        let mut rows = Base { rows: base, scans: 0 };
         let mut buffer = buffer(20);
         let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], false);
         let mut marks = Vec::new();
@@ -211,7 +232,7 @@ proptest! {
 
 #[test]
 fn a_row_that_is_written_again_and_again_takes_its_room_once() {
-    let mut rows = Base(BTreeMap::new());
+    let mut rows = Base::default();
     let mut buffer = buffer(1_000);
     let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], false);
     let value = || Bytes::from(vec![0; 900]);
@@ -238,7 +259,7 @@ fn a_row_that_is_written_again_and_again_takes_its_room_once() {
 
 #[test]
 fn a_read_only_transaction_writes_and_locks_nothing() {
-    let mut rows = Base(BTreeMap::new());
+    let mut rows = Base::default();
     let mut buffer = buffer(20);
     let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], true);
     let error = store
