@@ -153,9 +153,17 @@ fn a_scan_passes_own_deletions_in_growing_pieces() {
     let mut buffer = buffer(1 << 20);
     let mut store = TxnStore::new(&mut buffer, &mut base, 3, &[1, 2, 3], false);
     for n in 0..250 {
-        store.write(&key(n), Some(n.into()), RowWrite::Delete).unwrap();
+        store
+            .write(&key(n), Some(n.into()), RowWrite::Delete)
+            .unwrap();
     }
-    let first = Scan { from: b"k", to: b"l", reverse: false, limit: 1, slot: None };
+    let first = Scan {
+        from: b"k",
+        to: b"l",
+        reverse: false,
+        limit: 1,
+        slot: None,
+    };
     let mut found = Vec::new();
     store.scan(first, &mut found).unwrap();
     assert_eq!(found, [(key(250), Bytes::new())]);

@@ -361,7 +361,7 @@ fn lookups_in_other_partitions_are_batched() {
             20,
         ),
         (
-            "SELECT sum(size) FROM generate_series(1, 1000) n LEFT JOIN step ON job = n",
+            "SELECT sum(size) FROM generate_series(1, 1000) g LEFT JOIN step ON job = g",
             20,
         ),
     ] {

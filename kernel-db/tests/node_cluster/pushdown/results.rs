@@ -119,8 +119,8 @@ async fn joins_with_batched_lookups_agree_with_postgresql() {
     let (_cluster, client) = cluster(|_| {}).await;
     query(&client, "SET dbos.batches = off").await;
     let joins = "
-SELECT n, x.a, c.region, t.id FROM generate_series(9500, 10500) n LEFT JOIN o x ON x.id = n JOIN c ON c.id = x.cu LEFT JOIN typed t ON t.p = x.a
-SELECT n, x.a, c.id, y.s FROM generate_series(1, 700) n JOIN o x ON x.id = n RIGHT JOIN c ON c.id = x.a LEFT JOIN o y ON y.id = c.id
+SELECT g, x.a, c.region, t.id FROM generate_series(9500, 10500) g LEFT JOIN o x ON x.id = g JOIN c ON c.id = x.cu LEFT JOIN typed t ON t.p = x.a
+SELECT g, x.a, c.id, y.s FROM generate_series(1, 700) g JOIN o x ON x.id = g RIGHT JOIN c ON c.id = x.a LEFT JOIN o y ON y.id = c.id
 SELECT x.id, y.a, z.s FROM o x JOIN o y ON y.id = x.a LEFT JOIN o z ON z.id = y.cu";
     compare(&client, joins, false).await;
 }

@@ -1,5 +1,7 @@
 -- Queries in the format of `queries.sql` that need more than 1 MiB.
 
+SELECT id FROM (SELECT DISTINCT ON (p) id FROM (SELECT id, a, repeat(md5((id % 3000)::text), 16) p FROM o) s ORDER BY p DESC, a, id OFFSET 5 LIMIT 2900) t ORDER BY id
+
 -- plan: columns
 SELECT id FROM o ORDER BY pad DESC
 SELECT md5(string_agg(pad, '')) FROM (SELECT pad FROM o WHERE id % 50 > 0 ORDER BY a DESC NULLS LAST, n, id OFFSET 5) t
@@ -16,10 +18,9 @@ SELECT id, (pad, a::int8) IN (SELECT pad, CASE WHEN id % 40 > 0 THEN a END FROM 
 SELECT count(DISTINCT pad), count(DISTINCT a), sum(DISTINCT id % 9000), count(DISTINCT left(pad, 127)) FILTER (WHERE a > 9) FROM o
 SELECT grouping(s), s, count(DISTINCT repeat(md5((id % 3000)::text), 16)), md5(string_agg(pad, '' ORDER BY a DESC, id)) FROM o GROUP BY ROLLUP (s) ORDER BY 1, 2
 SELECT cu, md5(array_agg(DISTINCT repeat(md5((id % 3000)::text), 16))::text), percentile_disc(0.3) WITHIN GROUP (ORDER BY pad) FROM o GROUP BY cu ORDER BY cu
-SELECT s, md5(string_agg(pad, ',')), md5(json_agg(id)::text) FROM (SELECT * FROM o ORDER BY id OFFSET 0) t GROUP BY s ORDER BY s
+SELECT s, md5(string_agg(pad, ',')), md5(json_agg(id)::text) FROM (SELECT id, s, pad FROM o WHERE id % 50 > 0 ORDER BY id + 0 OFFSET 1) t GROUP BY s ORDER BY s
 SELECT k, md5(string_agg(DISTINCT pad, '')) FROM (SELECT CASE WHEN id < 3000 THEN repeat(pad, 4) ELSE 'last' END k, repeat(pad, 2) pad FROM o) t GROUP BY k ORDER BY k DESC LIMIT 3
 SELECT md5(string_agg(p, '')) FROM (SELECT DISTINCT repeat(md5((id % 3000)::text), 16) p FROM o ORDER BY 1) t
-SELECT id FROM (SELECT DISTINCT ON (repeat(md5((id % 3000)::text), 16)) id FROM o ORDER BY repeat(md5((id % 3000)::text), 16) DESC, a, id OFFSET 5 LIMIT 2900) t
 SELECT count(*), sum(length(pad)) FROM (SELECT pad FROM o UNION SELECT pad FROM o WHERE a > 500 UNION SELECT region FROM c) t
 SELECT md5(p) FROM (SELECT repeat(md5((id % 3000)::text), 16) p FROM o EXCEPT ALL SELECT repeat(md5((id % 4000)::text), 16) FROM o WHERE a > 300) t ORDER BY 1
 SELECT md5(p) FROM (SELECT repeat(md5((id % 3000)::text), 16) p FROM o INTERSECT ALL SELECT repeat(md5((id % 4000)::text), 16) FROM o WHERE a > 300) t ORDER BY 1
