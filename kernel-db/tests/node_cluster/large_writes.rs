@@ -3,7 +3,7 @@
 mod interrupted;
 mod neighbours;
 
-use kernel_db::node::Durability;
+use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, eventually, query, state, until_runs};
@@ -18,14 +18,15 @@ const LOAD: &str = "INSERT INTO t SELECT g, 1, CASE WHEN g % 50 = 0 THEN -g END
 const SUMMARY: &str = "SELECT count(*) || ' ' || coalesce(sum(v), 0) FROM t";
 
 /// Limits so small that 10,000 rows are a large transaction.
+fn small_limits(config: &mut NodeConfig) {
+    config.write_set_bytes_max = 64 << 10;
+    config.locks_max = 4000;
+    config.read_rows_max = 50_000;
+    config.transaction_bytes_max = 16 << 20;
+}
+
 async fn start(cluster: Cluster) -> (Cluster, Client) {
-    let cluster = cluster.configured(|config| {
-        config.write_set_bytes_max = 64 << 10;
-        config.locks_max = 4000;
-        config.read_rows_max = 50_000;
-        config.transaction_bytes_max = 16 << 20;
-    });
-    let cluster = cluster.started();
+    let cluster = cluster.configured(small_limits).started();
     let client = cluster.connect(1).await;
     cluster.ready(&client).await;
     client.batch_execute(TABLES).await.unwrap();

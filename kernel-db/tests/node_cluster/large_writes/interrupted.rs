@@ -1,7 +1,7 @@
 //! A cancel or a crash at any step of a large transaction leaves all of it or nothing, and no
 //! staged row or lock (I12).
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use kernel_db::node::Durability;
@@ -50,7 +50,8 @@ async fn settled_client(cluster: &Cluster) -> Client {
 /// Runs `CHANGE`, and commits. Returns whether it has committed, if the client can know.
 async fn change(client: Client) -> Option<bool> {
     // An election on a slow machine takes the locks away, which is one more way to end.
-    if client.batch_execute(CHANGE).await.is_err() {
+    if let Err(error) = client.batch_execute(CHANGE).await {
+        println!("before the commit: {error:?}");
         return Some(false);
     }
     match client.batch_execute("COMMIT").await {
@@ -115,12 +116,18 @@ async fn flush(client: &Client) {
     }
 }
 
-async fn until_nothing_is_staged(cluster: &Cluster, client: &Client) {
+/// Of all replicas.
+fn databases(cluster: &Cluster) -> Vec<PathBuf> {
     let mut databases = Vec::new();
     for node in 1..=3 {
         let path = |group| cluster.dir().join(format!("{node}/state/{group}/rocksdb"));
         databases.extend((1..=PARTITIONS).map(path));
     }
+    databases
+}
+
+async fn until_nothing_is_staged(cluster: &Cluster, client: &Client) {
+    let mut databases = databases(cluster);
     let started = Instant::now();
     while !databases.is_empty() {
         assert!(
@@ -132,15 +139,24 @@ async fn until_nothing_is_staged(cluster: &Cluster, client: &Client) {
     }
 }
 
+async fn entries_of_one_change(cluster: &Cluster, watcher: &Client) -> u64 {
+    for _ in 0..5 {
+        let client = settled_client(cluster).await;
+        let before = log_entries(watcher).await;
+        if change(client).await == Some(true) {
+            return log_entries(watcher).await - before;
+        }
+    }
+    panic!("the change does not commit even without a fault");
+}
+
 async fn interrupt_at_each_step(fault: Fault) {
     let cluster = Cluster::prepare(3, PARTITIONS, 3, Durability::Fsync);
     let cluster = cluster.configured(|config| config.flush_interval_s = 1);
     let (mut cluster, _) = start(cluster).await;
     let watcher = cluster.connect(3).await;
     query(&settled_client(&cluster).await, LOAD).await;
-    let before = log_entries(&watcher).await;
-    change(settled_client(&cluster).await).await;
-    let entries = log_entries(&watcher).await - before;
+    let entries = entries_of_one_change(&cluster, &watcher).await;
     let mut commits = whole_commits(&watcher).await;
     for percent in STEPS {
         let client = settled_client(&cluster).await;
@@ -162,6 +178,26 @@ async fn interrupt_at_each_step(fault: Fault) {
         }
     }
     until_nothing_is_staged(&cluster, &watcher).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_client_that_disconnects_leaves_none_of_the_rows_that_it_has_staged() {
+    let cluster = Cluster::prepare_steady(3, PARTITIONS, 3, Durability::Fsync);
+    let cluster = cluster.configured(|config| config.flush_interval_s = 1);
+    let (cluster, watcher) = start(cluster).await;
+    let client = settled_client(&cluster).await;
+    query(&client, "BEGIN").await;
+    query(&client, LOAD).await;
+    flush(&watcher).await;
+    testkit::wait_until("rows are staged before the commit", || {
+        databases(&cluster)
+            .iter()
+            .any(|path| has_records(path) == Ok(true))
+    });
+    drop(client);
+    until_nothing_is_staged(&cluster, &watcher).await;
+    assert_eq!(number(&watcher, "SELECT count(*) FROM t").await, 0);
+    query(&watcher, LOAD).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -1,23 +1,31 @@
 //! A large transaction locks what it touches, and readers pass its commit (I12).
 //!
-//! The nodes have their default limits. A statement that must not wait runs while the large
-//! transaction cannot end, so a wait ends in its timeout.
+//! A statement that must not wait runs while the large transaction cannot end, so a wait ends in
+//! its timeout. With small limits, the transaction also escalates and sends chunks before its commit.
 
 use std::cell::Cell;
 use std::fs;
 
-use kernel_db::node::Durability;
+use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::Client;
 
+use super::small_limits;
 use crate::bulk::beside;
 use crate::cluster::{Cluster, SYNC_HANGS, eventually, query, state, until_runs};
 
 const LEVELS: [&str; 2] = ["READ COMMITTED", "SERIALIZABLE"];
 const COUNT: &str = "SELECT count(*) FROM t";
 
+fn default_limits(_: &mut NodeConfig) {}
+
 /// Three nodes and three partitions, with a client of each node.
-async fn start(replicas: u32, durability: Durability) -> (Cluster, [Client; 3]) {
-    let cluster = Cluster::steady(3, 3, replicas, durability);
+async fn start(
+    replicas: u32,
+    durability: Durability,
+    limits: fn(&mut NodeConfig),
+) -> (Cluster, [Client; 3]) {
+    let cluster = Cluster::prepare_steady(3, 3, replicas, durability);
+    let cluster = cluster.configured(limits).started();
     let first = cluster.connect(1).await;
     cluster.ready(&first).await;
     // A handover to the preferred node would take a transaction's locks away.
@@ -37,7 +45,16 @@ fn load(first: i64, rows: i64, step: i64) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn two_loaders_with_different_keys_both_commit() {
-    let (_cluster, [left, right, _]) = start(1, Durability::Memory).await;
+    load_side_by_side(default_limits).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn two_loaders_above_the_limit_of_locks_both_commit() {
+    load_side_by_side(small_limits).await;
+}
+
+async fn load_side_by_side(limits: fn(&mut NodeConfig)) {
+    let (_cluster, [left, right, _]) = start(1, Durability::Memory, limits).await;
     // The right loader's keys lie above the left one's, or between them.
     for (level, offset, step) in [
         (LEVELS[0], 10_000, 1),
@@ -65,7 +82,7 @@ async fn two_loaders_with_different_keys_both_commit() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn other_rows_are_read_and_written_while_a_large_transaction_is_open() {
-    let (_cluster, [large, small, _]) = start(1, Durability::Memory).await;
+    let (_cluster, [large, small, _]) = start(1, Durability::Memory, small_limits).await;
     query(&small, &load(-3, 3, 1)).await;
     for (change, before, after) in [
         (load(1, 10_000, 1).as_str(), "3", "10003"),
@@ -91,7 +108,7 @@ async fn other_rows_are_read_and_written_while_a_large_transaction_is_open() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn other_rows_are_read_and_written_while_a_large_commit_waits_for_a_disk() {
-    let (cluster, [large, small, watcher]) = start(1, Durability::Fsync).await;
+    let (cluster, [large, small, watcher]) = start(1, Durability::Fsync, default_limits).await;
     // The other rows are in the partitions 0 and 1. The commit waits for partition 2, on node 3.
     query(&small, "INSERT INTO t VALUES (0), (1)").await;
     query(&large, "BEGIN").await;
@@ -127,7 +144,7 @@ async fn other_rows_are_read_and_written_while_a_large_commit_waits_for_a_disk()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_reader_sees_all_of_a_large_commit_or_nothing_and_never_goes_back() {
-    let (_cluster, [large, one, other]) = start(3, Durability::Memory).await;
+    let (_cluster, [large, one, other]) = start(3, Durability::Memory, default_limits).await;
     query(&large, &load(0, 12_000, 1)).await;
     query(&other, "SET dbos.batches = off").await;
     // Each round deletes the lowest 3,000 rows, adds as many, and sets `v` of all rows.
@@ -206,7 +223,7 @@ async fn collide([first, second, watcher]: &[Client; 3], rows: [i64; 2], column:
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_duplicate_is_found_between_two_large_transactions() {
-    let (_cluster, clients) = start(1, Durability::Memory).await;
+    let (_cluster, clients) = start(1, Durability::Memory, small_limits).await;
     for (column, end) in [("u", "COMMIT"), ("k", "COMMIT"), ("u", "ROLLBACK")] {
         collide(&clients, [10_000, 10_000], column, end).await;
     }
@@ -214,7 +231,7 @@ async fn a_duplicate_is_found_between_two_large_transactions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_duplicate_is_found_between_a_large_and_a_small_transaction() {
-    let (_cluster, clients) = start(1, Durability::Memory).await;
+    let (_cluster, clients) = start(1, Durability::Memory, small_limits).await;
     for rows in [[10_000, 1], [1, 10_000]] {
         for (column, end) in [("u", "COMMIT"), ("k", "COMMIT"), ("u", "ROLLBACK")] {
             collide(&clients, rows, column, end).await;
