@@ -28,9 +28,13 @@ FROM mq.shard s, LATERAL (
           UNION ALL
           SELECT r.count, r.leased_until, NULL FROM mq.message_range r
           WHERE r.home = s.home AND r.shard = s.shard AND r.due_at > now()) not_due) w, LATERAL (
-    SELECT count(*) AS blocked FROM mq.message m
-    WHERE m.home = s.home AND m.shard = s.shard AND m.key IS NOT NULL AND m.due_at IS NULL
-      AND (m.remove_at <= now()) IS NOT TRUE) b, LATERAL (
+    -- For many messages with keys, a scan of the shard is cheaper than their index.
+    SELECT CASE WHEN count(*) < 1000 THEN count(*) FILTER (WHERE due_at IS NULL AND (remove_at <= now()) IS NOT TRUE)
+                ELSE (SELECT count(*) FROM mq.message m
+                      WHERE m.home = s.home AND m.shard = s.shard AND m.due_at IS NULL
+                        AND (m.remove_at <= now()) IS NOT TRUE) END AS blocked
+    FROM (SELECT m.due_at, m.remove_at FROM mq.message m
+          WHERE m.home = s.home AND m.shard = s.shard AND m.key IS NOT NULL LIMIT 1000) keyed) b, LATERAL (
     SELECT count(*) AS expired FROM mq.message m
     WHERE m.home = s.home AND m.shard = s.shard AND m.remove_at <= now()) e, LATERAL (
     SELECT coalesce(sum(m.deliveries - 1), 0) AS redelivered FROM mq.message m

@@ -17,7 +17,7 @@ async fn the_counts_agree_with_the_states_of_the_messages() {
             lease: Some(Duration::from_secs(900)),
             ..QueueSettings::default()
         };
-        create(broker, "q", settings).await;
+        let queue = create(broker, "q", settings).await;
         for (change, expected) in [
             ("mq.send_batch('q', '{a,b,c,d,e}')", "(5,5,0,0,0,0)"),
             ("mq.receive('q', 2)", "(5,3,2,0,0,0)"),
@@ -57,6 +57,9 @@ async fn the_counts_agree_with_the_states_of_the_messages() {
                      FROM unnest(ARRAY['k', NULL]) key";
         broker.client().script(brief).await.unwrap();
         assert_eq!(sql(broker, COUNTS).await, "(18,2,7,5,2,4)");
+        let payloads = [&b"x"[..]; 1000];
+        queue.send(&payloads, &keyed("many")).await.unwrap();
+        assert_eq!(sql(broker, COUNTS).await, "(1018,3,7,5,1001,4)");
         let oldest = "SELECT oldest_at = (SELECT min(sent_at) FROM mq.messages) FROM mq.shards";
         assert_eq!(sql(broker, oldest).await, "true");
     })
