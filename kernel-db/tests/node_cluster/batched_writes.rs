@@ -30,7 +30,8 @@ async fn check_requests(tables: &str, cases: &[(&str, &str)]) {
         query(&client, &with_rows(statement)).await;
         let each = (requests() - before) / f64::from(ROWS);
         query(&client, "COMMIT").await;
-        assert!(each <= 0.01, "{each} requests for each row of {statement}");
+        // A cascade changes twice as many rows, and renewals of locks add requests as time passes.
+        assert!(each < 0.02, "{each} requests for each row of {statement}");
         let count = format!("SELECT count(*) FROM {}", with_rows(count));
         assert_eq!(
             query(&client, &count).await,
@@ -70,6 +71,10 @@ async fn changes_of_unique_keys_share_their_requests() {
             "t WHERE u < 0",
         ),
         ("DELETE FROM t WHERE id < 0", "t"),
+        (
+            "WITH gone AS (DELETE FROM t RETURNING *) INSERT INTO t SELECT -id, u FROM gone",
+            "t WHERE id < 0",
+        ),
         ("UPDATE t SET u = nextval('s')", "t WHERE u >= 1000000"),
         (
             "INSERT INTO fired SELECT generate_series(1, ROWS)",
@@ -91,6 +96,11 @@ async fn actions_and_checks_of_foreign_keys_share_their_requests() {
         CREATE TABLE part (owner int PRIMARY KEY REFERENCES owner ON UPDATE CASCADE);
         INSERT INTO parent SELECT g, g FROM generate_series(1, 2 * ROWS) g;
         INSERT INTO child SELECT g, g, g FROM generate_series(1, 2 * ROWS) g;
+        CREATE TABLE box (id int PRIMARY KEY);
+        CREATE TABLE item (id int PRIMARY KEY, box int REFERENCES box);
+        INSERT INTO box SELECT 2 * generate_series(0, 999);
+        INSERT INTO item SELECT g, 0 FROM generate_series(1, ROWS) g;
+        INSERT INTO item SELECT -g, 2 + g % 999 * 2 FROM generate_series(1, ROWS) g;
         INSERT INTO owner SELECT 3 * generate_series(1, ROWS);
         INSERT INTO part SELECT id FROM owner";
     let cases = [
@@ -100,6 +110,11 @@ async fn actions_and_checks_of_foreign_keys_share_their_requests() {
         ),
         ("UPDATE owner SET id = -id", "part WHERE owner < 0"),
         ("DELETE FROM parent WHERE id > ROWS", "child"),
+        (
+            "DELETE FROM item WHERE box <> 0; DELETE FROM box WHERE id <> 0",
+            "item",
+        ),
+        ("DELETE FROM item; DELETE FROM box", "coded"),
     ];
     check_requests(tables, &cases).await;
 }
@@ -141,20 +156,20 @@ async fn a_batch_locks_the_values_that_it_frees_and_no_others() {
         CREATE TABLE parent (id int PRIMARY KEY, u int UNIQUE);
         CREATE TABLE child (id int PRIMARY KEY, u int UNIQUE,
                             parent int REFERENCES parent ON DELETE CASCADE);
-        CREATE TABLE local (k int, id int, u int, PRIMARY KEY (k, id), UNIQUE (k, u));
-        INSERT INTO local VALUES (0, 1, 1), (0, 2, 2), (0, 3, 3);
+        CREATE TABLE pair (k int, id int, u int, PRIMARY KEY (k, id), UNIQUE (k, u));
+        INSERT INTO pair VALUES (0, 1, 1), (0, 2, 2), (0, 3, 3);
         INSERT INTO parent SELECT g, 2 * g FROM generate_series(1, 2000) g;
         INSERT INTO child SELECT g, 2 * g, g FROM generate_series(1, 2000) g";
     let (cluster, client, _) = start(tables).await;
     let other = cluster.connect(1).await;
     query(&other, "SET lock_timeout = '300ms'").await;
     query(&client, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
-    query(&client, "DELETE FROM local WHERE k = 0 AND id = 1").await;
-    query(&client, "DELETE FROM local WHERE k = 0 AND id > 1").await;
+    query(&client, "DELETE FROM pair WHERE k = 0 AND id = 1").await;
+    query(&client, "DELETE FROM pair WHERE k = 0 AND id > 1").await;
     query(&client, "DELETE FROM parent WHERE id <> 700").await;
     for waiting in [
-        "INSERT INTO local VALUES (0, 8, 1)",
-        "INSERT INTO local VALUES (0, 9, 3)",
+        "INSERT INTO pair VALUES (0, 8, 1)",
+        "INSERT INTO pair VALUES (0, 9, 3)",
         "INSERT INTO parent VALUES (-1, 10)",
         "INSERT INTO child VALUES (-1, 10, NULL)",
     ] {

@@ -20,6 +20,9 @@ use kernel_base::transaction::{Property, Purpose, RowWrite, Scan, Slot, Store};
 
 /// The bytes of a value whose terms take one step.
 const TERM_BYTES_PER_STEP: usize = 8;
+/// The limit of a scan for a unique value. After one entry, which the transaction may have deleted,
+/// the store would have to ask whether another follows.
+pub(super) const UNIQUE_SCAN_LIMIT: usize = 2;
 
 /// A row's entry in one index.
 pub struct Entry {
@@ -178,6 +181,7 @@ impl Entry {
         let (mut found, mut end) = (Pooled::new(), Pooled::copy_of(self.prefix()));
         keys::move_to_end(&mut end);
         store.scan_for(Purpose::Write, self.rivals(&end), &mut found)?;
+        found.truncate(1);
         Ok(found.pop())
     }
 
@@ -193,7 +197,7 @@ impl Entry {
     }
 
     fn rivals<'a>(&'a self, end: &'a [u8]) -> Scan<'a> {
-        Scan::forward(self.prefix(), end, 1, self.slot)
+        Scan::forward(self.prefix(), end, UNIQUE_SCAN_LIMIT, self.slot)
     }
 
     /// Makes other transactions that want the entry's values wait until this one ends.
@@ -285,12 +289,15 @@ pub(super) fn check_rival_unread(
 
 /// Announces calls of [`Entry::rival`] for all of `entries`.
 pub(super) fn expect_entries(entries: &[Entry], ctx: &mut ExecCtx<'_>) -> Result<()> {
-    announce_values(entries, 1, ctx)
+    announce_values(entries, UNIQUE_SCAN_LIMIT, ctx)
 }
 
 /// Announces calls of [`Entry::hold`] for all of `entries`.
 pub(super) fn announce_holds(entries: &[Entry], ctx: &mut ExecCtx<'_>) -> Result<()> {
-    announce_values(entries, usize::from(holds_by_reading(ctx)), ctx)
+    if holds_by_reading(ctx) {
+        return expect_entries(entries, ctx);
+    }
+    announce_values(entries, 0, ctx)
 }
 
 /// Locks the unique values of `entries`, and fetches up to `limit` stored entries of each.

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
+use super::super::entries::UNIQUE_SCAN_LIMIT;
 use super::super::write::WRITE_LOCK;
 use super::super::{ExecCtx, keys, rows_within};
 use crate::Value;
@@ -132,11 +133,10 @@ pub(super) fn first_row(
         return Ok(found.map(|_| range.from.into()));
     }
     let mut found = Vec::new();
+    let scan = range.scan(UNIQUE_SCAN_LIMIT);
     match newest {
-        true => ctx
-            .store
-            .scan_for(Purpose::Write, range.scan(1), &mut found)?,
-        false => ctx.store.scan(range.scan(1), &mut found)?,
+        true => ctx.store.scan_for(Purpose::Write, scan, &mut found)?,
+        false => ctx.store.scan(scan, &mut found)?,
     }
     let first = found.first().map(|(key, value)| row_key(side, key, value));
     first.transpose()
@@ -164,7 +164,10 @@ fn announce<'k>(
         return ctx.store.announce(purpose, &rows, &[]);
     }
     let ranges: Vec<Range> = ranges.collect();
-    let scans: Vec<_> = ranges.iter().map(|range| range.scan(1)).collect();
+    let scans: Vec<_> = ranges
+        .iter()
+        .map(|range| range.scan(UNIQUE_SCAN_LIMIT))
+        .collect();
     ctx.store.announce(purpose, &[], &scans)
 }
 
@@ -248,10 +251,12 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
-    fn page(self) -> usize {
+    /// The limit of the first scan for each of so many keys. A large statement often follows the
+    /// deletion of the children, and each of those takes a place in a page.
+    fn page(self, keys: usize) -> usize {
         match self {
-            Self::Any => 1,
-            Self::All => PAGE_ENTRIES,
+            Self::Any if keys <= WAITING_KEYS_MAX => 1,
+            Self::Any | Self::All => PAGE_ENTRIES,
         }
     }
 
@@ -277,18 +282,20 @@ pub(super) fn children(
     }
     let range = |(i, key): (usize, &&[Value])| Some((i, Range::of(child, key)?));
     let ranges: Vec<(usize, Range)> = keys.iter().enumerate().filter_map(range).collect();
+    let mut page = wanted.page(1);
     if ctx.store.kind().takes_locks() {
+        page = wanted.page(ranges.len());
         if ranges.len() > SEPARATE_RANGES_MAX {
             return children_in_joined_ranges(child, ranges, wanted, ctx);
         }
         if ranges.len() <= WAITING_KEYS_MAX {
             wait_for_holders(child, &ranges, wanted, ctx)?;
         }
-        expect(ranges.iter().map(|(_, range)| range), wanted, ctx)?;
+        expect(ranges.iter().map(|(_, range)| range), page, ctx)?;
     }
     let mut found = Vec::new();
     for (i, range) in &ranges {
-        range.each_newest(wanted.page(), ctx, |key, value| {
+        range.each_newest(page, ctx, |key, value| {
             found.push((*i, row_key(child, key, value)?));
             Ok(wanted.after_match())
         })?;
@@ -319,7 +326,7 @@ fn children_with_case(
     let keys_at_once = if ctx.is_taped { 1 } else { keys.len().max(1) };
     let mut found = Vec::new();
     for batch in ranges.chunks(keys_at_once) {
-        expect(batch.iter().map(|(_, range)| range), Wanted::All, ctx)?;
+        expect(batch.iter().map(|(_, range)| range), PAGE_ENTRIES, ctx)?;
         let mut candidates = Vec::new();
         let mut positions = Vec::new();
         for (position, range) in batch {
@@ -356,7 +363,8 @@ fn wait_for_holders(
 ) -> Result<()> {
     let mut found = Vec::new();
     for (_, range) in ranges {
-        ctx.store.scan(range.scan(wanted.page()), &mut found)?;
+        ctx.store
+            .scan(range.scan(wanted.page(ranges.len())), &mut found)?;
     }
     let lock = |(key, value): &(Bytes, Bytes)| Ok(with_slot(child, row_key(child, key, value)?));
     let rows: Vec<_> = found.iter().map(lock).collect::<Result<_>>()?;
@@ -370,12 +378,12 @@ fn wait_for_holders(
 /// Lets the store fetch the first page of all ranges together.
 fn expect<'r>(
     ranges: impl Iterator<Item = &'r Range>,
-    wanted: Wanted,
+    page: usize,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
     let mut scans = Vec::new();
     for range in ranges {
-        let scan = range.scan(wanted.page());
+        let scan = range.scan(page);
         if scan.slot.is_some() {
             scans.push(scan);
             continue;
@@ -402,10 +410,11 @@ fn children_in_joined_ranges(
         runs.extend(run.chunks(if is_short { 1 } else { run.len() }));
     }
     let joined: Vec<Range> = runs.iter().map(|run| joined(run)).collect();
-    expect(joined.iter(), wanted, ctx)?;
+    let page = wanted.page(ranges.len());
+    expect(joined.iter(), page, ctx)?;
     let mut found = Vec::new();
     for (run, range) in runs.iter().zip(&joined) {
-        range.each_newest(wanted.page(), ctx, |key, value| {
+        range.each_newest(page, ctx, |key, value| {
             let next = run.partition_point(|(_, range)| range.to[..] <= key[..]);
             let Some((position, _)) = run.get(next) else {
                 return Ok(ControlFlow::Break(()));
