@@ -29,7 +29,7 @@ async fn interrupted(
     end: &str,
 ) -> u64 {
     reset(client).await;
-    query(holder, "BEGIN").await;
+    query(holder, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
     query(holder, "SELECT k FROM t WHERE k = 20000 FOR UPDATE").await;
     let others = async {
         let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
