@@ -10,6 +10,7 @@ use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::transaction::Slot;
 use kernel_replication::partition::attached::with_chunks;
 use kernel_replication::txn_manager::{Fresh, SnapshotScans, Source};
+use kernel_storage::StateSnapshot;
 
 struct Scans {
     store: ClusterStore,
@@ -69,6 +70,10 @@ impl Pushdown for Scans {
 }
 
 impl SnapshotScans for Scans {
+    fn local_state(&self, group: u32) -> Option<Arc<dyn StateSnapshot>> {
+        self.store.state_here(group)
+    }
+
     /// The gateway checks the statement's plan against the schema versions that other nodes have
     /// reported. A page reports the version and a slice does not, so this reads one page of each.
     fn finish(&mut self) -> Result<()> {

@@ -57,6 +57,8 @@ pub struct Page {
 
 /// Runs the scans of one statement inside the partitions, at its snapshot. Its methods block.
 pub trait SnapshotScans: Pushdown + Send {
+    /// This node's replica of `group`, if it has the snapshot by now.
+    fn local_state(&self, group: u32) -> Option<Arc<dyn StateSnapshot>>;
     /// Called after the statement's last scan.
     fn finish(&mut self) -> Result<()>;
 }

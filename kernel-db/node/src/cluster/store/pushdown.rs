@@ -305,7 +305,7 @@ impl ClusterStore {
     }
 
     /// A follower has the snapshot once it has applied all that the leader had when it promised it.
-    pub(super) fn state_here(&self, group: u32) -> Option<Arc<dyn StateSnapshot>> {
+    pub(in crate::cluster) fn state_here(&self, group: u32) -> Option<Arc<dyn StateSnapshot>> {
         match self.sources.get(&group)? {
             Source::Here(state) => Some(Arc::clone(state)),
             Source::Node(far) => {

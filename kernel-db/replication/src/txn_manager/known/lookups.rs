@@ -3,11 +3,13 @@
 //! The cache may hold the [head] of a large row. A read that accepts no head
 //! counts that as a miss, and the whole row then takes its place.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::read_set::covered;
-use super::{How, Known, Need, Range, Snapshot, range};
+use super::{How, Known, Need, Range, Snapshot, View, range};
 use crate::txn::messages::{LockMode, Span, WaitPolicy};
 use crate::txn_manager::Source;
 use crate::txn_manager::store::Row;
@@ -88,6 +90,20 @@ impl Known {
     pub(super) fn start_over<T>(&mut self, need: Need) -> Result<T> {
         self.miss(vec![need])?;
         Err(Error::internal("a thread reads without a snapshot"))
+    }
+
+    /// Lets a thread read its snapshot from the followers on this node that have it.
+    pub(super) fn turn_to_followers(&mut self) {
+        let (View::Snapshot(at), Some(scans)) = (&mut self.view, &self.scans) else {
+            return;
+        };
+        for (group, source) in Arc::make_mut(&mut at.sources) {
+            if matches!(source, Source::Node(_))
+                && let Some(state) = scans.local_state(*group)
+            {
+                *source = Source::Here(state);
+            }
+        }
     }
 
     pub(super) fn snapshot_row(

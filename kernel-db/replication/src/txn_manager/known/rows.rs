@@ -24,6 +24,8 @@ pub(super) const WRITE: LockMode = LockMode::NoKeyUpdate;
 
 /// From so many keys on, a batch of locks belongs to a bulk change.
 const BULK_KEYS_MIN: usize = 1024;
+/// Each lookup in another node's snapshot is a request, so a batch of so many prefers followers.
+const FOLLOWER_KEYS_MIN: usize = 64;
 
 impl Known {
     fn yields(&self) -> bool {
@@ -153,6 +155,9 @@ impl Rows for Known {
         intent: Intent,
     ) -> Result<()> {
         self.check()?;
+        if keys.len() >= FOLLOWER_KEYS_MIN {
+            self.turn_to_followers();
+        }
         let limit = ranges.first().map_or(0, |(_, scan)| scan.limit);
         let mode = match (&self.view, intent) {
             (_, Intent::Reference) => LockMode::KeyShare,
