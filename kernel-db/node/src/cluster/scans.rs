@@ -17,6 +17,8 @@ struct Scans {
     /// The groups that other nodes serve.
     remote: Vec<u32>,
     has_scanned: bool,
+    /// Without a history window, only the leaders retain old versions.
+    followers_have_history: bool,
 }
 
 impl Cluster {
@@ -42,6 +44,7 @@ impl Cluster {
             store: self.store_of(snapshot, cancel),
             remote,
             has_scanned: false,
+            followers_have_history: self.config.history_window_s > 0,
         }))
     }
 }
@@ -71,7 +74,8 @@ impl Pushdown for Scans {
 
 impl SnapshotScans for Scans {
     fn local_state(&self, group: u32) -> Option<Arc<dyn StateSnapshot>> {
-        self.store.state_here(group)
+        self.followers_have_history
+            .then(|| self.store.state_here(group))?
     }
 
     /// The gateway checks the statement's plan against the schema versions that other nodes have
