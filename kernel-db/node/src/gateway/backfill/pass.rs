@@ -34,7 +34,10 @@ use kernel_sql::catalog::{Catalog, IndexState};
 use kernel_sql::exec::backfill::{Backfill, Part, dropped_index};
 
 const THREADS_MAX: usize = 4;
-const PARTS_IN_FLIGHT: usize = 4;
+/// A part that commits has copies in the log and in the queues of its replica. One commits at a time
+/// for so many bytes of the node's memory.
+const MEMORY_PER_PART: u64 = 256 << 20;
+const PARTS_IN_FLIGHT_MAX: u64 = 4;
 /// The sort buffers together get this fraction of the node's memory. They take up to three times
 /// as much while they grow and are sorted.
 const MEMORY_DIVISOR: u64 = 32;
@@ -164,7 +167,9 @@ impl Pass<'_> {
     async fn load_all(&self, mut parts: Receiver<Part>) -> Result<()> {
         let parts = futures::stream::poll_fn(|context| parts.poll_recv(context));
         let loads = parts.map(|part| self.load_in_pieces(part));
-        let mut loads = std::pin::pin!(loads.buffer_unordered(PARTS_IN_FLIGHT));
+        let affordable = self.gateway.config.memory_bytes_max / MEMORY_PER_PART;
+        let in_flight = affordable.clamp(1, PARTS_IN_FLIGHT_MAX) as usize;
+        let mut loads = std::pin::pin!(loads.buffer_unordered(in_flight));
         let mut result = Ok(());
         while let Some(loaded) = loads.next().await {
             if loaded.is_err() && !self.stop.swap(true, Ordering::Relaxed) {
