@@ -345,17 +345,19 @@ impl Plan {
         })
     }
 
-    /// In one run of eight, ordinary transactions spill their writes and commit in chunks.
+    /// In about one run of five, ordinary transactions spill their writes and commit in chunks.
     pub fn gateway_locks_max(&self) -> usize {
         match self.fault_seed % 16 {
             _ if self.sought == Some(InjectedBug::AttachedChunksUnread) => 2,
             13 if self.sought.is_none() => 2,
+            // Beside slot moves, and from time to time beside everything else.
+            _ if self.sought.is_none() && (self.fault_seed % 64 == 48 || self.fault_seed % 256 >= 240) => 2,
             12 => 8,
             _ => usize::MAX,
         }
     }
 
-    /// In half of those runs, the leaders hold all locks on rows in bulk, and escalate them at once.
+    /// In one run of sixteen, the leaders hold all locks on rows in bulk, and escalate them at once.
     pub fn escalates(&self) -> bool {
         self.sought.map_or(self.fault_seed % 32 / 2 == 6, |bug| {
             bug == InjectedBug::EscalationMissesLastKey
