@@ -351,7 +351,11 @@ impl Plan {
             _ if self.sought == Some(InjectedBug::AttachedChunksUnread) => 2,
             13 if self.sought.is_none() => 2,
             // Beside slot moves, and from time to time beside everything else.
-            _ if self.sought.is_none() && (self.fault_seed % 64 == 48 || self.fault_seed % 256 >= 240) => 2,
+            _ if self.sought.is_none()
+                && (self.fault_seed % 64 == 48 || self.fault_seed % 256 >= 240) =>
+            {
+                2
+            }
             12 => 8,
             _ => usize::MAX,
         }

@@ -112,8 +112,8 @@ pub(super) fn validate_by_join(change: &mut Change<'_>, link: &Link) -> Result<(
     }
 }
 
-/// The query for one key of the child table that has no parent. Without ORDER BY, the planner
-/// would expect an early result, and look up each row's parent.
+/// The query for one key of the child table that has no parent. It sorts all such keys, because
+/// the planner would otherwise expect an early result, and look up each row's parent.
 fn orphan_query(link: &Link) -> String {
     let columns = |side: &Side, alias: &str| -> Vec<String> {
         let names = side.columns.iter().map(|at| &side.table.columns[*at].name);
@@ -137,8 +137,8 @@ fn orphan_query(link: &Link) -> String {
     let child = qualified(&link.child.table.schema, &link.child.table.name);
     let parent = qualified(&link.parent.table.schema, &link.parent.table.name);
     format!(
-        "SELECT {} FROM {child} c WHERE ({is_constrained}) \
-         AND NOT EXISTS (SELECT 1 FROM {parent} p WHERE {}) ORDER BY 1 LIMIT 1",
+        "SELECT * FROM (SELECT {} FROM {child} c WHERE ({is_constrained}) \
+         AND NOT EXISTS (SELECT 1 FROM {parent} p WHERE {}) OFFSET 0) o ORDER BY 1 LIMIT 1",
         key.join(", "),
         equal.join(" AND "),
     )
