@@ -29,6 +29,8 @@ pub type Row = (Bytes, Bytes);
 
 /// On a snapshot, each is a request of its own.
 const RANGES_AT_ONCE: usize = 200;
+/// A larger piece may lock rows that the scan does not return, so the first ones do not grow.
+const EXACT_PIECES_MAX: usize = 8;
 
 /// Why a row is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -184,6 +186,7 @@ impl<'a> TxnStore<'a> {
         let groups = self.groups(scan.slot);
         let (mut from, mut to) = (scan.from.to_vec(), scan.to.to_vec());
         let mut limit = scan.limit;
+        let mut pieces = 0;
         while out.len() < end && from < to {
             let piece = Scan {
                 from: &from,
@@ -206,7 +209,8 @@ impl<'a> TxnStore<'a> {
                 let is_known = |(key, _): &Row| in_order(key, edge, scan.reverse).is_le();
                 stored.truncate(stored.partition_point(is_known));
             }
-            if edge.is_some() && intent == Intent::Look {
+            pieces += 1;
+            if edge.is_some() && (intent == Intent::Look || pieces > EXACT_PIECES_MAX) {
                 limit = next_piece_rows(limit, &stored);
             }
             let own = self.buffer.range(&part_from, &part_to, scan.reverse);
