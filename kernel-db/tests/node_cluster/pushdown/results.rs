@@ -92,25 +92,28 @@ async fn queries_that_spill_agree_with_postgresql() {
     let records = "SELECT count(*) FROM (SELECT (id, pad) FROM o ORDER BY 1 OFFSET 1) t";
     assert_eq!(state(&client, records).await, "54000");
 
-    // The keys of a subquery, and the joined rows of MERGE.
+    // The keys of a subquery.
     let keys = "SELECT repeat(md5((g % 3000)::text), 16) FROM generate_series(1, 5000) g";
-    query(&client, "CREATE TABLE w (k text PRIMARY KEY, n int4)").await;
-    let merge = |source: &str| {
+    query(&client, "CREATE TABLE w (k text PRIMARY KEY)").await;
+    query(&client, &format!("INSERT INTO w {keys} WHERE g <= 2000")).await;
+    let found = format!("SELECT count(*) FROM w WHERE k IN ({keys})");
+    query(&client, "SET dbos.batches = off").await;
+    assert_eq!(query(&client, &found).await, "2000");
+
+    // The joined rows of MERGE.
+    query(&client, "CREATE TABLE m (k int4 PRIMARY KEY, n int4)").await;
+    let merge = |rows: u32| {
         format!(
-            "MERGE INTO w USING ({source}) s (k) ON w.k = s.k \
-             WHEN MATCHED THEN UPDATE SET n = n + 1 WHEN NOT MATCHED THEN INSERT VALUES (s.k, 1)"
+            "MERGE INTO m USING (SELECT g % 1000, repeat('x', 2000) FROM generate_series(1, {rows}) g) \
+             s (k, v) ON m.k = s.k WHEN MATCHED THEN UPDATE SET n = n + length(s.v) \
+             WHEN NOT MATCHED THEN INSERT VALUES (s.k, length(s.v))"
         )
     };
     for _ in 0..2 {
-        query(&client, &merge(&format!("{keys} WHERE g <= 3000"))).await;
+        query(&client, &merge(1000)).await;
     }
-    assert_eq!(state(&client, &merge(keys)).await, "21000");
-    query(
-        &client,
-        &format!("UPDATE w SET n = n + 1 WHERE k IN ({keys})"),
-    )
-    .await;
-    assert_eq!(query(&client, "SELECT sum(n) FROM w").await, "9000");
+    assert_eq!(state(&client, &merge(1001)).await, "21000");
+    assert_eq!(query(&client, "SELECT sum(n) FROM m").await, "4000000");
 }
 
 /// Rows wait for their lookups on other nodes, also between outer joins.
