@@ -13,7 +13,7 @@ use dbfs::{BlockWriter, FileSystem, Kind, NewUser, Tree};
 use dbos_client::Client;
 use futures::future::try_join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::index::sample;
 
 use crate::load::{BySource, Source};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use dbos_client::Client;
-use rand::Rng;
+use rand::RngExt;
 use scheduler::Scheduler;
 use tokio_postgres::types::{FromSqlOwned, ToSql};
 

@@ -6,7 +6,7 @@
 use anyhow::bail;
 use dbos_client::Client;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::run::{Prepared, operation};
 

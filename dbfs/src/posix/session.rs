@@ -162,7 +162,7 @@ impl State {
     }
 
     async fn collect(self: Arc<Self>) {
-        for round in 1_u64.. {
+        for round in 1..=u64::MAX {
             tokio::time::sleep(HEARTBEAT).await;
             let collected = if round % HEARTBEATS_PER_CLAIM_SWEEP == 0 {
                 self.volume.collect().await

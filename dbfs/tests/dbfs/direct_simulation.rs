@@ -12,7 +12,7 @@ use dbfs::posix::{BlockClaim, Changes, Extension, History, Volume, WriteEffects}
 use dbfs::{FileSystem, Kind, NewUser, Tree};
 use dbos_client::{Client, first_field};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use testkit::engines;
 
 const BLOCK: usize = 16;

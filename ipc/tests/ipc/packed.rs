@@ -6,7 +6,7 @@ use std::time::Duration;
 use dbos_client::{Client, first_field};
 use ipc::{Message, Messages};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use testkit::engines;
 
 const NOW: Duration = Duration::ZERO;

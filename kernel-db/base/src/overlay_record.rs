@@ -24,7 +24,7 @@ impl OverlayRecord {
     pub fn begin(&self) -> bool {
         let counted = self
             .left_out
-            .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+            .try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         counted.is_err()
     }
 

@@ -53,7 +53,7 @@ pub fn is_unaffected(row: Option<&[u8]>, planned: u64, depends_on: impl Fn(u64) 
     let mut changes = changes(row);
     (planned..version_of(row)).all(|_| {
         changes.next().is_some_and(|change| {
-            let keys = change[1..].chunks_exact(8).map(|mut key| key.get_u64());
+            let keys = change[1..].as_chunks().0.iter().copied().map(u64::from_be_bytes);
             !keys.chain([EVERY_CHANGE]).any(&depends_on)
         })
     })

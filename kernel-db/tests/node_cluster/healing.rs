@@ -7,7 +7,7 @@ use kernel_base::topology::Topology;
 use kernel_db::node::protocol::PROTOCOL;
 use kernel_db::node::{Durability, NodeAddress, NodeConfig};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, eventually};

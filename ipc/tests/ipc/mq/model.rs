@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ipc::mq::Rejection;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 

@@ -133,7 +133,7 @@ impl OnThreads {
         let grown = |held: i64| (held + bytes).max(0);
         let (Ok(held) | Err(held)) = self
             .held
-            .fetch_update(Relaxed, Relaxed, |held| Some(grown(held)));
+            .try_update(Relaxed, Relaxed, |held| Some(grown(held)));
         self.account.bytes.fetch_add(grown(held) - held, Relaxed);
         self.turnover.fetch_add(bytes.abs(), Relaxed);
     }

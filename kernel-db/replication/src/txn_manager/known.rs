@@ -158,6 +158,12 @@ impl Held {
     }
 }
 
+/// True if a lock that was `checked` in the mode `before` still is after a request for `mode`. FOR KEY
+/// SHARE has not kept the row from changing meanwhile.
+fn stays_checked(checked: bool, before: LockMode, mode: LockMode) -> bool {
+    checked && before >= mode.min(LockMode::Share)
+}
+
 fn rows_bytes(rows: &[Row]) -> usize {
     let one = |(key, value): &Row| KEPT_OVERHEAD + key.len() + value.len();
     KEPT_OVERHEAD + rows.iter().map(one).sum::<usize>()
@@ -251,6 +257,7 @@ impl Known {
     /// A new attempt at a statement: its bounds, its way of being cancelled, and its snapshot.
     pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>, body: &impl Body) {
         self.view = view;
+        self.usage.locks_at_snapshot = self.usage.locks;
         self.cancel = cancel;
         (self.at_leader, self.pushes_down) = (None, body.pushes_down());
         let rows = if body.streams() {
@@ -397,6 +404,7 @@ impl Known {
                 },
                 (_, Got::Snapshot(snapshot)) => {
                     self.view = View::Snapshot(snapshot);
+                    self.usage.locks_at_snapshot = self.usage.locks;
                     self.points.clear();
                 }
                 (Need::SendChunks(_), Got::Sent) => {}
@@ -505,7 +513,7 @@ impl Known {
         let value = same.map_or(value, |held| held.value.clone());
         let held = Held {
             mode,
-            checked: checked || before.is_some_and(|held| held.checked),
+            checked: checked || before.is_some_and(|held| stays_checked(held.checked, held.mode, mode)),
             value,
             number: self.usage.count_lock(),
         };

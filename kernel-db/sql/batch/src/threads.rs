@@ -34,7 +34,7 @@ struct Permit;
 impl Permit {
     fn take() -> Option<Self> {
         let less = |free: usize| free.checked_sub(1);
-        let taken = FREE_HELPERS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        let taken = FREE_HELPERS.try_update(Ordering::Relaxed, Ordering::Relaxed, less);
         taken.ok().map(|_| Self)
     }
 }

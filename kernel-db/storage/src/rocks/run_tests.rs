@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel};
 
 use super::{RocksShared, RocksState};

@@ -1,6 +1,6 @@
 //! Random expressions of a wanted type over the columns in sight.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

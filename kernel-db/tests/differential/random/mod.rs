@@ -10,7 +10,7 @@ mod text_search;
 
 use expr::{Column, Scope, Type};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 pub struct Generator {
     rng: StdRng,

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio_postgres::Client;
 
 use super::{queries, result, shop};

@@ -1,7 +1,7 @@
 //! A table with a chosen set of rules, and seeded statements that meet each of them.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// A row with a body of this size exceeds the quota, whatever the table holds.
 const HUGE_BYTES: usize = 3 << 20;

@@ -161,3 +161,48 @@ async fn a_row_with_several_matches_is_changed_once() {
         "19999"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_row_that_an_insert_has_waited_for_is_not_updated_from_its_old_version() {
+    let (cluster, client) = cluster(|_| {}).await;
+    let holder = cluster.connect(2).await;
+    let writer = cluster.connect(3).await;
+    query(&client, "CREATE TABLE src AS SELECT g AS k FROM generate_series(16001, 20000) g").await;
+    query(&client, "SET default_transaction_isolation = 'read committed'").await;
+    let statement = "WITH i AS (INSERT INTO t SELECT k, 0, 1 FROM src ORDER BY -k
+                                ON CONFLICT DO NOTHING RETURNING k)
+                     UPDATE t SET v = v + 1 WHERE k > 16000 AND k NOT IN (SELECT k FROM i)";
+    let changes = "UPDATE t SET v = v + 100 WHERE k = 20000; COMMIT";
+    for (begin, end) in [("", ""), ("BEGIN;", "; COMMIT")] {
+        reset(&client).await;
+        query(&holder, "BEGIN; SELECT k FROM t WHERE k = 20000 FOR UPDATE").await;
+        let others = async {
+            let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
+            eventually(&writer, waiting, |count| count != "0").await;
+            query(&holder, changes).await;
+        };
+        let script = format!("{begin}{statement}{end}");
+        tokio::join!(query(&client, &script), others);
+        let value = query(&client, "SELECT v FROM t WHERE k = 20000").await;
+        assert_eq!(value, "101", "{begin}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_condition_meets_no_row_that_a_joining_view_leaves_out() {
+    let (_cluster, client) = cluster(|_| {}).await;
+    let schema = "CREATE TABLE doc (id int PRIMARY KEY, who text, body text);
+        INSERT INTO doc VALUES (1, 'bob', 'secret'), (2, 'ann', '2'), (3, 'ann', '3');
+        CREATE TABLE acl (who text PRIMARY KEY, ok bool);
+        INSERT INTO acl VALUES ('ann', true), ('bob', false);
+        CREATE VIEW shown AS SELECT id, body FROM doc d JOIN acl a ON a.who = d.who WHERE ok";
+    query(&client, schema).await;
+    for sql in [
+        "SELECT count(*) FROM shown WHERE body::int > 0",
+        "SELECT count(*) FROM generate_series(1, 3) g
+         WHERE EXISTS (SELECT 1 FROM shown WHERE body::int = g)",
+        "SELECT sum((SELECT count(*) FROM shown WHERE body::int = g)) FROM generate_series(1, 3) g",
+    ] {
+        assert_eq!(query(&client, sql).await, "2", "{sql}");
+    }
+}

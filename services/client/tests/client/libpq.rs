@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use dbos_client::{Target, url_encode};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const CASES: usize = 150;
 const NAMES: [&str; 9] = ["ann", "a b", "a:b", "a?b", "a,b", "a'b", "a\\b", "é", "a%z"];

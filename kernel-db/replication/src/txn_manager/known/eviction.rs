@@ -17,11 +17,21 @@ const EARLY_DIVISOR: usize = 4;
 /// A batch of writes announces its rows, keys and unique values in up to so many fetches.
 const FETCHES_OF_BATCH: usize = 8;
 
+/// What a cached lock may take of those bytes, with the free room of a growing hash table.
+const BYTES_PER_LOCK: usize = 1024;
+
+fn fetched_bytes_max() -> usize {
+    let share = usize::try_from(meter::spill_bytes()).unwrap_or(usize::MAX);
+    share.clamp(FETCHED_BYTES_MIN, FETCHED_BYTES_MAX)
+}
+
 /// How far the cache has grown.
 #[derive(Default)]
 pub struct Usage {
     /// The locks that were granted. A cached row has the number of its lock.
     pub locks: usize,
+    /// `locks` when the running statement got its snapshot.
+    pub locks_at_snapshot: usize,
     /// `locks` at the last eviction.
     locks_before: usize,
     /// `locks` before each of a thread's last fetches, oldest first.
@@ -73,8 +83,7 @@ impl Known {
     #[inline]
     fn evict(&mut self, divisor: usize) {
         if self.usage.fetched_bytes > FETCHED_BYTES_MIN / divisor {
-            let share = usize::try_from(meter::spill_bytes()).unwrap_or(usize::MAX);
-            let bytes_max = share.clamp(FETCHED_BYTES_MIN, FETCHED_BYTES_MAX);
+            let bytes_max = fetched_bytes_max();
             if self.usage.fetched_bytes > bytes_max / divisor {
                 self.drop_large_rows();
                 if self.kept > bytes_max {
@@ -82,7 +91,9 @@ impl Known {
                 }
             }
         }
-        if self.usage.locks - self.usage.locks_before > self.limits.locks / 2 {
+        let added = self.usage.locks - self.usage.locks_before;
+        let outgrows = |bytes: usize| added > bytes / BYTES_PER_LOCK;
+        if added > self.limits.locks / 2 || (outgrows(FETCHED_BYTES_MIN) && outgrows(fetched_bytes_max())) {
             self.drop_old_rows();
         }
     }
@@ -117,7 +128,8 @@ impl Known {
         self.grants.pin();
         let mut last_old = self.usage.locks.saturating_sub(self.limits.locks / 8);
         if self.ask.is_some() {
-            last_old = last_old.min(self.usage.locks_before_fetches[0]);
+            let most = 2 * fetched_bytes_max() / BYTES_PER_LOCK;
+            last_old = last_old.min(self.usage.locks_before_fetches[0]).max(self.usage.locks.saturating_sub(most));
         }
         let mut freed = 0;
         self.held.retain(|(_, key), held| {

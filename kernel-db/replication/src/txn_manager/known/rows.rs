@@ -301,7 +301,10 @@ impl Rows for Known {
             && lock.wait == WaitPolicy::Wait
             && lock.mode >= LockMode::Share;
         let strict = is_bulk || self.are_of_one_moment();
-        let enough = |held: &Held| held.mode >= lock.mode && (held.checked || !strict);
+        // Another transaction may have changed a row between the snapshot and a later lock.
+        let locks_at_snapshot = self.usage.locks_at_snapshot;
+        let is_current = |held: &Held| !checked || (!strict && held.number <= locks_at_snapshot);
+        let enough = |held: &Held| held.mode >= lock.mode && (held.checked || is_current(held));
         self.lock_missing(keys, lock, checked, |held| !held.is_some_and(enough))?;
         if is_bulk {
             // Otherwise the read set would grow until it is replaced by a range over other rows.

@@ -217,7 +217,7 @@ fn fits(inner: &Unplanned, steps: &[Step], at: usize) -> bool {
 
 /// True if it passes no value of the row to anything but a comparison. `value` gives the expression
 /// that a place stands for, if there is one.
-fn only_compares(expr: &Expr, value: &dyn Fn(usize) -> Option<Expr>) -> bool {
+pub(super) fn only_compares(expr: &Expr, value: &dyn Fn(usize) -> Option<Expr>) -> bool {
     match expr {
         Expr::Column(place) => value(*place).is_none_or(|own| only_compares(&own, &|_| None)),
         Expr::Compare { .. }
@@ -239,6 +239,7 @@ fn only_compares(expr: &Expr, value: &dyn Fn(usize) -> Option<Expr>) -> bool {
             expr.children(&mut |child| all = all && only_compares(child, value));
             all
         }
+        Expr::Like { expr, pattern, .. } => pattern.max_column().is_none() && only_compares(expr, value),
         other => other.max_column().is_none() && !other.is_volatile(),
     }
 }

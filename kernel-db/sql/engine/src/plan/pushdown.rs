@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::choose;
 use super::expr::{CompareOp, Expr};
 use super::join::Reads;
+use super::merge::only_compares;
 use super::{Query, QueryBody, Source, Step};
 use crate::DataType;
 
@@ -45,6 +46,10 @@ pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)], links: &
     let Some(unplanned) = unplanned_of(query).filter(|_| !step.kind.keeps_right()) else {
         return;
     };
+    // Any other condition could meet a row before the view leaves it out, and show its values.
+    let is_own = |condition: &Expr| Reads::of(condition, 0).is_own();
+    let takes_any = query.view.is_none()
+        || (unplanned.steps.len() == 1 && unplanned.conditions.iter().all(is_own));
     let QueryBody::Select {
         steps,
         filter,
@@ -74,7 +79,7 @@ pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)], links: &
         condition.columns(&mut |place| {
             is_plain &= matches!(project.get(place - own.start), Some(Expr::Column(_)));
         });
-        if is_plain {
+        if is_plain && (takes_any || only_compares(&condition, &|_| None)) {
             move_inside(&mut condition, own.start, project);
             if seen.insert(condition.clone()) {
                 pushed.push(condition);
