@@ -26,7 +26,11 @@ const OTHERS: u8 = 0x20;
 /// The offsets of the permissions that the mode holds, each with its shift in the mode.
 fn mode_fields(list: &[u8]) -> Result<[(usize, u32); 3]> {
     let find = |tag: u8| {
-        let mut entries = list.get(HEADER_BYTES..)?.chunks_exact(ENTRY_BYTES);
+        let mut entries = list
+            .get(HEADER_BYTES..)?
+            .as_chunks::<ENTRY_BYTES>()
+            .0
+            .iter();
         let index = entries.position(|entry| entry[..2] == [tag, 0])?;
         Some(HEADER_BYTES + index * ENTRY_BYTES + 2)
     };

@@ -93,8 +93,7 @@ impl State {
         let mut dot = self.file_attributes(&page.directory);
         for (next, name, inode) in [(1, ".", number), (2, "..", page.above)] {
             dot.ino = self.ino(inode);
-            if offset < next && reply.add(dot.ino, next, name, &Duration::ZERO, &dot, Generation(0))
-            {
+            if offset < next && reply.add(next, name, &Duration::ZERO, &dot, Generation(0)) {
                 return;
             }
         }
@@ -106,9 +105,7 @@ impl State {
                 // A program that uses the entry then causes a lookup, which is observed.
                 for_name = Duration::ZERO;
             }
-            let ino = attributes.ino;
             if reply.add_with_ttls(
-                ino,
                 next,
                 name,
                 &for_attributes,

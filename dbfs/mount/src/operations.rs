@@ -14,7 +14,7 @@ use fuser::asynchronous::{
 };
 use fuser::{
     Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, LockType, Mode,
-    OpenFlags, Owner, WriteFlags, XattrFlags,
+    OpenFlags, Owner, SecurityContext, WriteFlags, XattrFlags,
 };
 
 use crate::acl;
@@ -92,6 +92,7 @@ impl AsyncFilesystem for Operations {
         umask: Mode,
         device: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<EntryResponse> {
         self.serve(context, async {
             let new = NewInode {
@@ -111,6 +112,7 @@ impl AsyncFilesystem for Operations {
         mode: Mode,
         umask: Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<EntryResponse> {
         self.serve(context, async {
             let new = new_inode(&self.0, FileType::Directory, mode, owner);
@@ -126,6 +128,7 @@ impl AsyncFilesystem for Operations {
         name: &OsStr,
         target: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<EntryResponse> {
         self.serve(context, async {
             let new = NewInode {
@@ -154,6 +157,7 @@ impl AsyncFilesystem for Operations {
         flags: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<(EntryResponse, OpenResponse)> {
         self.serve(context, async {
             let new = new_inode(&self.0, FileType::RegularFile, mode, owner);
@@ -178,6 +182,7 @@ impl AsyncFilesystem for Operations {
         flags: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<(EntryResponse, OpenResponse)> {
         self.serve(context, async {
             let mut new = new_inode(&self.0, FileType::RegularFile, mode, owner);
@@ -405,6 +410,7 @@ impl AsyncFilesystem for Operations {
         name: &OsStr,
         value: &[u8],
         flags: XattrFlags,
+        _: bool,
     ) -> Result<()> {
         self.serve(context, async {
             if name.as_bytes() == acl::ACCESS {

@@ -9,7 +9,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::SystemTime;
 
 use bytes::Bytes;
 use dbfs::posix::{Inode, ROOT};
@@ -450,32 +449,33 @@ impl Filesystem for Shortcut {
     }
 
     pass_on! {
-        setattr(ino: INodeNo, mode: Option<u32>, uid: Option<u32>, gid: Option<u32>, size: Option<u64>,
-            atime: Option<TimeOrNow>, mtime: Option<TimeOrNow>, ctime: Option<SystemTime>,
-            handle: Option<FileHandle>, crtime: Option<SystemTime>, chgtime: Option<SystemTime>,
-            bkuptime: Option<SystemTime>, flags: Option<BsdFileFlags>, kill: bool, reply: ReplyAttr);
+        setattr(ino: INodeNo, changes: SetAttr, handle: Option<FileHandle>, kill: bool, reply: ReplyAttr);
         readlink(ino: INodeNo, reply: ReplyData);
-        mknod(parent: INodeNo, name: &OsStr, mode: u32, umask: u32, device: u32, owner: Owner,
-            reply: ReplyEntry);
-        mkdir(parent: INodeNo, name: &OsStr, mode: u32, umask: u32, owner: Owner, reply: ReplyEntry);
-        symlink(parent: INodeNo, name: &OsStr, target: &Path, owner: Owner, reply: ReplyEntry);
-        create(parent: INodeNo, name: &OsStr, mode: u32, umask: u32, flags: i32, kill: bool,
-            owner: Owner, reply: ReplyCreate);
-        tmpfile(parent: INodeNo, mode: u32, umask: u32, flags: i32, kill: bool, owner: Owner,
-            reply: ReplyCreate);
+        mknod(parent: INodeNo, name: &OsStr, kind: FileType, mode: Mode, umask: Mode, device: u32,
+            owner: Owner, labels: &[SecurityContext<'_>], reply: ReplyEntry);
+        mkdir(parent: INodeNo, name: &OsStr, mode: Mode, umask: Mode, owner: Owner,
+            labels: &[SecurityContext<'_>], reply: ReplyEntry);
+        symlink(parent: INodeNo, name: &OsStr, target: &Path, owner: Owner,
+            labels: &[SecurityContext<'_>], reply: ReplyEntry);
+        create(parent: INodeNo, name: &OsStr, mode: Mode, umask: Mode, flags: OpenFlags, kill: bool,
+            owner: Owner, labels: &[SecurityContext<'_>], reply: ReplyCreate);
+        tmpfile(parent: INodeNo, mode: Mode, umask: Mode, flags: OpenFlags, kill: bool, owner: Owner,
+            labels: &[SecurityContext<'_>], reply: ReplyCreate);
         link(ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry);
         fsync(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
-        getlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: i32,
-            pid: u32, reply: ReplyLock);
-        setlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: i32,
+        getlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: LockType,
+            reply: ReplyLock);
+        setlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: LockType,
             pid: u32, waits: bool, reply: ReplyEmpty);
-        flock(ino: INodeNo, handle: FileHandle, owner: LockOwner, kind: i32, pid: u32, waits: bool,
+        flock(ino: INodeNo, handle: FileHandle, owner: LockOwner, kind: LockType, pid: u32, waits: bool,
             reply: ReplyEmpty);
         fsyncdir(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
         statfs(ino: INodeNo, reply: ReplyStatfs);
-        setxattr(ino: INodeNo, name: &OsStr, value: &[u8], flags: i32, position: u32, reply: ReplyEmpty);
+        setxattr(ino: INodeNo, name: &OsStr, value: &[u8], flags: XattrFlags, position: u32, kill: bool,
+            reply: ReplyEmpty);
         listxattr(ino: INodeNo, size: u32, reply: ReplyXattr);
         removexattr(ino: INodeNo, name: &OsStr, reply: ReplyEmpty);
-        fallocate(ino: INodeNo, handle: FileHandle, offset: u64, length: u64, mode: i32, reply: ReplyEmpty);
+        fallocate(ino: INodeNo, handle: FileHandle, offset: u64, length: u64, mode: FallocateFlags,
+            reply: ReplyEmpty);
     }
 }

@@ -58,6 +58,8 @@ impl LateState {
         }
         let lacking = |flags| io::Error::other(format!("this kernel's FUSE lacks {flags:?}"));
         config.add_capabilities(wanted).map_err(lacking)?;
+        // The pieces of a large direct write must come in order, and an ACL without further flags.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO | InitFlags::FUSE_SETXATTR_EXT);
         for optional in [
             InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
             InitFlags::FUSE_HAS_EXPIRE_ONLY,

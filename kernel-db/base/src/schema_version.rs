@@ -5,7 +5,7 @@
 //! With these a partition can accept a plan that is a few versions old. The row knows no SQL: keys
 //! are opaque numbers.
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{BufMut, Bytes};
 
 /// The key that every change changes.
 pub const EVERY_CHANGE: u64 = 0;
@@ -53,7 +53,12 @@ pub fn is_unaffected(row: Option<&[u8]>, planned: u64, depends_on: impl Fn(u64) 
     let mut changes = changes(row);
     (planned..version_of(row)).all(|_| {
         changes.next().is_some_and(|change| {
-            let keys = change[1..].as_chunks().0.iter().copied().map(u64::from_be_bytes);
+            let keys = change[1..]
+                .as_chunks()
+                .0
+                .iter()
+                .copied()
+                .map(u64::from_be_bytes);
             !keys.chain([EVERY_CHANGE]).any(&depends_on)
         })
     })

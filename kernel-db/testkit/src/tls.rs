@@ -98,6 +98,10 @@ impl Authority {
     pub fn client(&self, own: Option<&Credential>) -> ClientConfig {
         let mut roots = RootCertStore::empty();
         roots.add(self.0.der().clone()).expect("a valid authority");
+        #[expect(
+            deprecated,
+            reason = "ring has no post-quantum key exchange, but builds quickly"
+        )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

@@ -126,11 +126,15 @@ fn acceptor(path: &Path) -> io::Result<TlsAcceptor> {
     let chain = chain.ok_or_else(|| io::Error::other("it holds no PEM certificate"))?;
     let key = PrivateKeyDer::from_pem_slice(&pem)
         .map_err(|_| io::Error::other("it holds no unencrypted PEM key"))?;
-    let mut config =
-        ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
-            .map_err(io::Error::other)?;
+    #[expect(
+        deprecated,
+        reason = "ring has no post-quantum key exchange, but builds quickly"
+    )]
+    let provider = Arc::new(crypto::ring::default_provider());
+    let mut config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
+        .map_err(io::Error::other)?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config).into())
 }

@@ -58,6 +58,10 @@ impl Acceptor {
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
     ) -> Result<Self, Error> {
+        #[expect(
+            deprecated,
+            reason = "ring has no post-quantum key exchange, but builds quickly"
+        )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
         let verifier = verifier

@@ -170,6 +170,10 @@ fn configure(
     if let Identity::Invalid(cause) = acceptor.identify(&chain) {
         return Err(cause);
     }
+    #[expect(
+        deprecated,
+        reason = "ring has no post-quantum key exchange, but builds quickly"
+    )]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider));
     let verifier = verifier

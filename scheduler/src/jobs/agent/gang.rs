@@ -151,7 +151,7 @@ impl Member {
     /// `task` is what the member runs.
     pub async fn serve(&self, context: &Context, task: Start) -> Infallible {
         if self.id.task_index == 0 {
-            return tokio::select! {
+            tokio::select! {
                 never = self.pmi.serve(&self.listener) => never,
                 never = self.host_pmix(context, task) => never,
                 never = self.watch_members(context) => never,

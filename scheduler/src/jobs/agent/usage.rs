@@ -82,7 +82,7 @@ pub async fn run(context: &Arc<Context>, options: &Options) -> Infallible {
         let shared = Arc::clone(context);
         let read = tokio::task::spawn_blocking(move || (meters.read(&shared.attempts), meters));
         let Ok((samples, returned)) = read.await else {
-            return std::future::pending().await;
+            match std::future::pending::<Infallible>().await {}
         };
         meters = returned;
         if let Some(end_s) = round

@@ -46,7 +46,7 @@ impl Rows {
     pub fn table(&self) -> Table {
         let mut table = Table::new();
         table
-            .load_preset(presets::UTF8_FULL_CONDENSED)
+            .load_style(presets::UTF8_FULL_CONDENSED)
             .set_content_arrangement(ContentArrangement::Disabled);
         table.set_header(self.columns.iter().map(|name| escape::aligned(name)));
         for row in &self.rows {

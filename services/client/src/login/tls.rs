@@ -93,6 +93,10 @@ impl Tls {
 
     /// Reads the files. The error names the parameter and the file.
     pub fn config(&self) -> Result<ClientConfig, String> {
+        #[expect(
+            deprecated,
+            reason = "ring has no post-quantum key exchange, but builds quickly"
+        )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = Verifier {
             roots: self.roots.as_deref().map(read_roots).transpose()?,

@@ -62,7 +62,7 @@ fn record(mut stream: impl Read + Write, listener: &str, logins: &Logins) -> std
     let mut login = Login::from([("listener".into(), listener.into())]);
     let mut options = String::new();
     let mut settings = String::new();
-    for pair in fields.chunks_exact(2) {
+    for pair in fields.as_chunks::<2>().0 {
         match (pair[0], pair[1]) {
             ("" | "client_encoding", _) | ("application_name", "psql") => {}
             ("options", value) => options += value,

@@ -41,7 +41,7 @@ pub fn print_rows(json: bool, columns: &[&str], rows: &[Vec<Value>]) -> Result<(
     }
     let mut table = Table::new();
     table
-        .load_preset(presets::UTF8_FULL_CONDENSED)
+        .load_style(presets::UTF8_FULL_CONDENSED)
         .set_header(columns.iter().copied().map(aligned));
     for row in rows {
         table.add_row(row.iter().map(|value| match value {

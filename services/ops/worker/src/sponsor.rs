@@ -13,7 +13,7 @@ const POLL: Duration = Duration::from_secs(1);
 /// Only a worker that is root needs to, because no other starts tasks as another user.
 pub async fn sponsor_tasks(client: &Client) -> Infallible {
     if !rustix::process::geteuid().is_root() {
-        return std::future::pending().await;
+        match std::future::pending::<Infallible>().await {}
     }
     let (mut sponsor, mut has_failed) = (Sponsor::default(), false);
     loop {

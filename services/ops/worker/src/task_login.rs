@@ -94,7 +94,7 @@ impl TaskLogins {
     /// Lets running tasks see a new authority.
     pub async fn follow_rotations(&self) -> Infallible {
         let Some(roots) = &self.roots else {
-            return std::future::pending().await;
+            match std::future::pending::<Infallible>().await {}
         };
         loop {
             tokio::time::sleep(ROOTS_POLL).await;

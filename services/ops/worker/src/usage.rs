@@ -29,7 +29,7 @@ const SETTINGS: &str = "SET search_path = pg_catalog; SET statement_timeout = '5
 pub async fn watch(client: &Client, options: &Options) -> Infallible {
     let node = options.node.and_then(|node| u16::try_from(node).ok());
     let (Ok(Some(spec)), Some(node)) = (options.target.cluster(), node) else {
-        return std::future::pending().await;
+        match std::future::pending::<Infallible>().await {}
     };
     let jobs = Jobs::new(client.clone(), POOL);
     tokio::select! {

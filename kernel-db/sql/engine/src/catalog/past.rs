@@ -63,9 +63,12 @@ impl Table {
     /// column that was dropped since, for which no rules exist.
     fn under_the_rules_of(&self, today: &Self) -> Option<Self> {
         let mut table = self.with_the_rules_of(today);
-        for at in 0..self.visible_columns().len() {
+        for (at, column) in table.columns[..self.visible_columns().len()]
+            .iter_mut()
+            .enumerate()
+        {
             let same = today.position_of(self.number_of(at))?;
-            table.columns[at].name.clone_from(&today.columns[same].name);
+            column.name.clone_from(&today.columns[same].name);
         }
         Some(table)
     }

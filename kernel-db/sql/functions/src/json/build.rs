@@ -67,7 +67,7 @@ fn aggregate_array(items: &[Value], to: DataType) -> Result<Value> {
 /// An object of keys and values in turn. `null_key` is the SQLSTATE for a key that is NULL.
 fn object_of(items: &[Value], padding: &str, null_key: &str, to: DataType) -> Result<Value> {
     let mut out = format!("{{{padding}");
-    for (index, pair) in items.chunks_exact(2).enumerate() {
+    for (index, pair) in items.as_chunks::<2>().0.iter().enumerate() {
         if pair[0].is_null() {
             return Err(Error::new(
                 null_key,

@@ -265,7 +265,8 @@ fn alter(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
     let _ = kind == Table && eat(p, "only");
     let target = target(p, kind)?;
     let action = if eat(p, "owner to") {
-        Some(Action::Owner(RoleSpec::parse(p)?)).filter(|_| is_at_end(p))
+        let owner = RoleSpec::parse(p)?;
+        is_at_end(p).then_some(Action::Owner(owner))
     } else if matches!(kind, Table | Sequence) {
         None
     } else {

@@ -19,7 +19,7 @@ fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
     for table in catalog.tables() {
         let key = table.primary_key.iter();
         let key: Vec<&str> = key.map(|at| table.columns[*at].name.as_str()).collect();
-        let key = Some(key).filter(|_| !table.hidden_row_id);
+        let key = (!table.hidden_row_id).then_some(key);
         row!(rows;
             table_id = table.id,
             table_schema = catalog.schema_name(&table.meta),

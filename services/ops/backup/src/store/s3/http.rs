@@ -178,8 +178,13 @@ fn transport(scheme: &str) -> Result<Transport> {
         let client = builder.build_http();
         return Ok(Box::new(move |request| client.request(request)));
     }
+    #[expect(
+        deprecated,
+        reason = "ring has no post-quantum key exchange, but builds quickly"
+    )]
+    let provider = rustls::crypto::ring::default_provider();
     let tls = HttpsConnectorBuilder::new()
-        .with_provider_and_native_roots(rustls::crypto::ring::default_provider())
+        .with_provider_and_native_roots(provider)
         .map_err(cannot("load the root certificates"))?;
     let client = builder.build(tls.https_only().enable_http1().build());
     Ok(Box::new(move |request| client.request(request)))

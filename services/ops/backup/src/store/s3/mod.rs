@@ -218,12 +218,10 @@ impl Bucket {
                 // A listing that silently lacked files would make retention remove their chunks.
                 let name = (key.strip_prefix(&prefix))
                     .ok_or_else(|| self.refusal("its listing has a key outside the prefix"))?;
-                let modified =
-                    modified.and_then(|text| chrono::DateTime::parse_from_rfc3339(&text).ok());
                 if !name.is_empty() {
                     entries.push(Entry {
                         name: name.trim_end_matches('/').to_owned(),
-                        modified_s: modified.map(|time| time.timestamp()),
+                        modified_s: modified.map(|time| time.as_second()),
                     });
                 }
             }
