@@ -282,7 +282,7 @@ long-services: long-build
 
 long-slurm: long-build
 	scripts/build/peers.sh "$(CARGO_TARGET_DIR)/peers"
-	python3 -m venv "$(CLIENTS)/slurm-tools"
+	scripts/build/venv.sh "$(CLIENTS)/slurm-tools"
 	"$(CLIENTS)/slurm-tools/bin/pip" install --quiet -r services/dbos/tests/commands/jobs/transcripts/tools/requirements.txt
 	$(LONG) --test commands -- --ignored slurm_commands::long_
 

@@ -30,19 +30,16 @@ link_package() {
   [[ $goal == @(test|long) ]] || return 0
   local wanted
   wanted=$(cksum "$package/pyproject.toml")
-  [ "$(cat "$folder/installed-package" 2>/dev/null)" != "$wanted" ] || return 0
+  [ "$(cat "$folder/python/installed-package" 2>/dev/null)" != "$wanted" ] || return 0
   "$folder/python/bin/python" -m pip install --quiet --disable-pip-version-check --no-deps \
     --no-build-isolation --editable "$package"
-  echo "$wanted" >"$folder/installed-package"
+  echo "$wanted" >"$folder/python/installed-package"
 }
 
 # The stamp is written last, so an interrupted installation is repeated.
 pins=$(cat "$suite"/requirements*.txt "$suite"/{.,eslint}/package*.json "$source" | cksum)
-stamp=$folder/installed-$goal
-if ! "$folder/python/bin/python" -m pip --version >/dev/null 2>&1; then
-  rm -f "$folder"/installed-*
-  python3 -m venv --clear "$folder/python"
-fi
+stamp=$folder/python/installed-$goal
+"$(dirname "$0")/venv.sh" "$folder/python"
 [ "$(cat "$stamp" 2>/dev/null)" != "$pins" ] || { link_package; exit 0; }
 
 echo "clients: installing $requirements" >&2

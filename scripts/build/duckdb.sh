@@ -7,10 +7,7 @@ set -euo pipefail
 folder=${1:?usage: duckdb.sh FOLDER}
 requirements=$(dirname "$0")/../../bench/duckdb/requirements.txt
 
-if ! "$folder/bin/python" -m pip --version >/dev/null 2>&1; then
-  rm -f "$folder/installed"
-  python3 -m venv "$folder"
-fi
+"$(dirname "$0")/venv.sh" "$folder"
 # The stamp is written last, so an interrupted installation is repeated.
 ! cmp -s "$requirements" "$folder/installed" || exit 0
 echo "duckdb: installing into $folder" >&2

@@ -30,16 +30,19 @@ has_postgres() {
   return 1
 }
 
+# Debian's packages of these languages are too old, so they are only checked. venv.sh checks Python.
+needs=$(dirname "$0")/needs.sh
+# The checks run ESLint and tsc, and a test of the dashboard runs Node.js.
+[[ $goal != @(check|test|long|applications) ]] || "$needs" node npm
+[[ $goal != @(long|applications) ]] || "$needs" javac
+[ "$goal" != spark ] || "$needs" java mvn
+
 missing=()
 [ -n "${CXX:-}" ] || command -v g++ >/dev/null || missing+=(g++)
 command -v ar >/dev/null || missing+=(binutils)
 has_libclang || missing+=(libclang-dev)
 [[ $goal != @(test|long|applications|budgets) ]] || has_postgres || missing+=(postgresql)
 [[ $goal != @(long|budgets) ]] || command -v valgrind >/dev/null || missing+=(valgrind)
-# The client suite: clients.sh makes a virtual environment, and the long tests run Node.js and Java.
-[[ $goal == @(build|budgets|image|boot) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
-# The checks run ESLint and tsc, and a test of the dashboard runs Node.js.
-[[ $goal != @(check|test|long|applications) ]] || command -v npm >/dev/null || missing+=(npm)
 # ActiveRecord needs Ruby, and Gitea needs git.
 for program in ruby git; do
   [ "$goal" != applications ] || command -v $program >/dev/null || missing+=("$program")
@@ -61,15 +64,10 @@ if [ "$goal" = long ]; then
   # The dashboard's tests run a browser. DBOS_CHROMIUM names one that is installed elsewhere.
   command -v "${DBOS_CHROMIUM:-chromium}" >/dev/null || missing+=(chromium)
   [ -e /usr/include/sys/acl.h ] || missing+=(libacl1-dev)
-  command -v javac >/dev/null || missing+=(default-jdk-headless)
   [ -n "${CLASSPATH:-}" ] || [ -e /usr/share/java/postgresql.jar ] || missing+=(libpostgresql-jdbc-java)
 fi
-if [ "$goal" = spark ]; then
-  # Maven fetches the JDBC driver, and the test runs in a network namespace.
-  for pair in java:default-jre-headless mvn:maven ip:iproute2; do
-    PATH=$PATH:/usr/sbin command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
-  done
-fi
+# Spark's test runs in a network namespace.
+[ "$goal" != spark ] || PATH=$PATH:/usr/sbin command -v ip >/dev/null || missing+=(iproute2)
 [[ $goal != @(test|long|spark|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
 [[ $goal != @(test|long) ]] || command -v faketime >/dev/null || missing+=(faketime)
 [ "$goal" != bench-mount ] || command -v ss >/dev/null || missing+=(iproute2)

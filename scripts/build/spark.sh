@@ -8,10 +8,7 @@ folder=$(realpath -m "${1:?usage: spark.sh FOLDER}")
 requirements=$(dirname "$0")/../../scheduler/examples/requirements.txt
 driver=org.postgresql:postgresql:42.7.15
 
-if ! "$folder/bin/python" -m pip --version >/dev/null 2>&1; then
-  rm -f "$folder/installed"
-  python3 -m venv "$folder"
-fi
+"$(dirname "$0")/venv.sh" "$folder"
 # The stamp is written last, so an interrupted installation is repeated.
 pins="$driver $(cksum <"$requirements")"
 [ "$(cat "$folder/installed" 2>/dev/null)" != "$pins" ] || exit 0

@@ -21,7 +21,7 @@ function area() {
   return /** @type {HTMLTextAreaElement} */ (document.querySelector(".field textarea"));
 }
 
-/** @returns {ReturnType<completions>} */
+/** @returns {ReturnType<typeof completions>} */
 function choices() {
   const options = catalogue();
   const tables = query("console/tables", [""], options).rows ?? [];

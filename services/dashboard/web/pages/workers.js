@@ -66,7 +66,7 @@ function timelinePanel(only) {
     "dbos job submit{} --array 1-20 -- sleep 3",
   );
   const body = (/** @type {Row[]} */ attempts) => {
-    /** @type {Map<number, {label: View, spans: ReturnType<span>[]}>} */
+    /** @type {Map<number, {label: View, spans: ReturnType<typeof span>[]}>} */
     const tracks = new Map();
     for (const attempt of attempts.filter(
       (row) => only === null || String(row.worker_id) === only,

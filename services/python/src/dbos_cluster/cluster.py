@@ -43,7 +43,7 @@ class Cluster:
     def subscription(self, name: str) -> Subscription:
         return Subscription(self.session, name)
 
-    def files(self, user: str | None = None) -> "FileSystem":
+    def files(self, user: str | None = None) -> FileSystem:
         """A user's tree as an fsspec file system on this connection."""
         from .files import FileSystem  # Importing fsspec would slow the start of every task.
 
@@ -64,11 +64,11 @@ class Cluster:
         """
         return Executor(self.jobs, max_workers, python, orphan_timeout_s, spec)
 
-    def in_branch(self, name: str) -> "Cluster":
+    def in_branch(self, name: str) -> Cluster:
         """Opens another connection, which works in a branch."""
         return Cluster(self.session.sibling(branch=name), self.jobs.pool)
 
-    def as_of(self, snapshot: str) -> "Cluster":
+    def as_of(self, snapshot: str) -> Cluster:
         """Opens another connection, which reads a snapshot."""
         return Cluster(self.session.sibling(snapshot=snapshot), self.jobs.pool)
 

@@ -32,7 +32,7 @@ DEFINITIONS = """
     WHERE source ILIKE '%current_setting%'
 """
 
-_open: "weakref.WeakSet[OwnConnection]" = weakref.WeakSet()
+_open: weakref.WeakSet[OwnConnection] = weakref.WeakSet()
 
 
 def settings_of(connection: psycopg.Connection[Any]) -> dict[str, str]:

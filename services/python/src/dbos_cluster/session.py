@@ -83,7 +83,7 @@ class Session:
         self.refuse_in_transaction("pickle a connection")
         return Session, (self.conninfo, settings_of(self.connection))
 
-    def sibling(self, *, branch: str | None = None, snapshot: str | None = None) -> "Session":
+    def sibling(self, *, branch: str | None = None, snapshot: str | None = None) -> Session:
         """Opens another connection with the same login, settings and current role."""
         conninfo = self.conninfo
         settings = settings_of(self.connection)

@@ -10,14 +10,11 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 import psycopg
 
 from ..messages import Message, Queue
 from ..session import Session
-
-T = TypeVar("T")
 
 SETTINGS_VARIABLE = "DBOS_EXECUTOR"
 LEASE_S = 10.0
@@ -30,7 +27,7 @@ LEASE_EXPIRED = "MQ001"
 QUEUE_IS_GONE = (psycopg.errors.NoDataFound, psycopg.errors.InsufficientPrivilege)
 
 
-def retry(action: Callable[[], T]) -> T:
+def retry[T](action: Callable[[], T]) -> T:
     """Repeats an idempotent action through a failover."""
     deadline = time.monotonic() + OUTAGE_S_MAX
     while True:

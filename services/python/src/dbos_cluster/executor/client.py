@@ -14,7 +14,6 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import closing, suppress
 from types import TracebackType
-from typing import ParamSpec, TypeVar
 
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
@@ -26,9 +25,6 @@ from . import pickles
 from .backlog import Backlog
 from .channel import BATCH_MESSAGES_MAX, SETTINGS_VARIABLE, Channel, Envelope, retry
 from .spool import Spool, is_reference, needs_file
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 CHECK_INTERVAL_S = 1.0
 EXIT_WAIT_S = 2.0
@@ -88,7 +84,7 @@ class Executor(concurrent.futures.Executor):
         self._collector.start()
         self._sender.start()
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Pickles the call at once, and raises pickle's error if that fails."""
         if self._pid != os.getpid():
             raise Error("a forked process cannot use its parent's executor; start another one")

@@ -54,7 +54,7 @@ class Spool:
         self.has_written = False
 
     @cached_property
-    def _files(self) -> "FileSystem":
+    def _files(self) -> FileSystem:
         # Importing fsspec would slow the start of every task.
         from ..cluster import Cluster
 
