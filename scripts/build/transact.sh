@@ -9,15 +9,12 @@ usage='usage: transact.sh FOLDER [go|java|typescript...]'
 folder=$(realpath -m "${1:?$usage}")
 shift
 workflows=$(cd "$(dirname "$0")/../../services/workflows" && pwd)
+needs=$(realpath "$(dirname "$0")/needs.sh")
 rate=$workflows/../../bench/transact/rate.go
-
-needs() {
-  command -v "$1" >/dev/null || { echo "transact: $1 is missing: install $2" >&2; exit 1; }
-}
 
 # Each function runs in the example's folder, and builds into $1.
 build_go() {
-  needs go 'Go 1.26 or newer'
+  "$needs" go
   go build -buildvcs=false -o "$1/checkout" .
   go build -o "$1/app" "$workflows/tests/app.go"
   go build -o "$1/rate" "$rate"
@@ -32,14 +29,13 @@ build_go() {
 }
 
 build_java() {
-  needs javac 'a JDK, 17 or newer'
-  needs mvn Maven
+  "$needs" javac mvn
   mvn --batch-mode --quiet --strict-checksums dependency:copy-dependencies -DoutputDirectory="$1/lib"
   javac -Xlint:all,-classfile,-path -Werror -cp "$1/lib/*" -d "$1" Checkout.java "$workflows/tests/App.java"
 }
 
 build_typescript() {
-  needs npm 'Node.js 20 or newer, with npm'
+  "$needs" node npm
   cp checkout.ts tsconfig.json package*.json "$1"
   npm ci --prefix "$1" --loglevel error --no-audit --no-fund --ignore-scripts
   "$1/node_modules/.bin/tsc" --project "$1"

@@ -1,10 +1,10 @@
 module checkout
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/dbos-inc/dbos-transact-golang v1.9.0
-	github.com/jackc/pgx/v5 v5.13.0
+	github.com/jackc/pgx/v5 v5.14.1
 )
 
 require (
@@ -15,5 +15,5 @@ require (
 	github.com/jackc/puddle/v2 v2.2.4 // indirect
 	github.com/robfig/cron/v3 v3.0.1 // indirect
 	golang.org/x/sync v0.25.0 // indirect
-	golang.org/x/text v0.44.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
