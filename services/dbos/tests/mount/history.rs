@@ -112,7 +112,8 @@ fn move_clock(system: &FileSystem, hours: u32) {
     let folder = tempfile::tempdir().unwrap();
     let (library, mut compile) = (folder.path().join("clock.so"), Command::new("cc"));
     compile
-        .args(["-shared", "-fPIC", &format!("-DHOURS={hours}"), "-o"])
+        .args(["-std=gnu23", "-shared", "-fPIC"])
+        .args([&format!("-DHOURS={hours}"), "-o"])
         .arg(&library);
     compile.arg(concat!(
         env!("CARGO_MANIFEST_DIR"),

@@ -49,7 +49,8 @@ pub fn boot_with_a_wrong_clock(scene: &mut Scene) {
 
 pub fn stall_the_disk(scene: &mut Scene) {
     fs::write(scene.site.path("stall.c"), include_str!("stall.c")).unwrap();
-    scene.shell(&format!("cc -shared -fPIC -o stall.so stall.c && {THREE}"));
+    let compile = "cc -std=gnu23 -shared -fPIC -o stall.so stall.c";
+    scene.shell(&format!("{compile} && {THREE}"));
     scene.shell("LD_PRELOAD=$PWD/stall.so STALL=$PWD/stall dbos cluster restart 2 && touch stall");
     scene.shell("until dbos sql -c 'CREATE TABLE IF NOT EXISTS t (k int)'; do sleep 1; done");
 }

@@ -5,7 +5,7 @@
 
 int fdatasync(int descriptor) {
     const char *path = getenv("STALL");
-    while (path != NULL && access(path, F_OK) == 0) {
+    while (path != nullptr && access(path, F_OK) == 0) {
         usleep(10000);
     }
     return (int)syscall(SYS_fdatasync, descriptor);
