@@ -18,7 +18,7 @@ def require_java() -> None:
         if shutil.which(Path(home, "bin/java")) is None:
             raise LaunchError(f"Java is missing: JAVA_HOME is {home}, which has no bin/java")
     elif shutil.which("java") is None:
-        raise LaunchError("Java is missing: install Java 17, and put it in PATH or set JAVA_HOME")
+        raise LaunchError("Java is missing: install Java 25, and put it in PATH or set JAVA_HOME")
 
 
 def find_spark() -> Path:

@@ -12,12 +12,12 @@ driver=org.postgresql:postgresql:42.7.15
 # The stamp is written last, so an interrupted installation is repeated.
 pins="$driver $(cksum <"$requirements")"
 [ "$(cat "$folder/installed" 2>/dev/null)" != "$pins" ] || exit 0
-command -v mvn >/dev/null || { echo "spark: mvn is missing: install Maven" >&2; exit 1; }
+"$(dirname "$0")/needs.sh" mvn
 
 echo "spark: installing into $folder" >&2
 "$folder/bin/python" -m pip install --quiet --disable-pip-version-check -r "$requirements"
 jars=$("$folder/bin/python" -c 'import pyspark; print(pyspark.__path__[0])')/jars
 rm -f "$jars"/postgresql-*.jar
-mvn --batch-mode --quiet --strict-checksums org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
+mvn --batch-mode --quiet --strict-checksums org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
   -Dartifact="$driver" -DoutputDirectory="$jars"
 echo "$pins" >"$folder/installed"
