@@ -1,7 +1,7 @@
 # Each goal installs what it needs (scripts/build/setup.sh). CONTRIBUTING.md describes the test tiers.
 #
 #   make build       leave the release binary at target/release/dbos
-#   make history     also leave the history service beside it; this needs Rust 1.95
+#   make history     also leave the history service beside it
 #   make demo        leave a quick build at target/quick/dbos, and run jobs through crashes and a rollback with it [ARGS=--keep]
 #   make example-workflows   run two durable-workflow applications, and kill them and a leader
 #   make install     install both binaries, completions and man pages [PREFIX=/usr/local] [DESTDIR=] [NO_HISTORY=1]
@@ -76,7 +76,7 @@ APPLICATIONS = $(CARGO_TARGET_DIR)/applications
 SPARK = $(CARGO_TARGET_DIR)/spark
 # pjdfstest and fsx for the mount's long tests, and the peers of its benchmark.
 MOUNT_TOOLS = $(CARGO_TARGET_DIR)/mount-tools
-# The test of DBOS Transact for Rust is a crate outside the workspace. The library needs Rust 1.95.
+# The test of DBOS Transact for Rust is a crate outside the workspace.
 TRANSACT_MANIFEST = --manifest-path kernel-db/tests/clients/transact_rust/Cargo.toml
 TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
 # The history service is a workspace of its own. Only `make history` optimises DataFusion.
@@ -258,10 +258,10 @@ long-kernel: long-build
 long-clients: long-build
 	$(LONG) --test clients -- --ignored long_ --skip long_transact_python_suite --skip languages:: --skip applications::
 
-# The applications compute more than they wait, so one runs per processor. Gitea needs micromamba.
+# The applications compute more than they wait, so one runs per processor. Gitea and n8n need micromamba.
 long-applications: setup-applications rocksdb
 	$(LONG) --test clients -- --ignored applications::long_$(ONLY) --test-threads $$(nproc) \
-	  $$([ -e "$(APPLICATIONS)/gitea/installed" ] || echo --skip long_gitea)
+	  $$(for part in gitea n8n; do [ -e "$(APPLICATIONS)/$$part/installed" ] || echo --skip long_$$part; done)
 
 long-transact: setup-transact long-build
 	$(LONG) --test clients --test commands -- --ignored languages::long_ --test-threads 1

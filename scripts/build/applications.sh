@@ -1,45 +1,52 @@
 #!/usr/bin/env bash
 # Installs the applications of kernel-db/tests/clients/applications into FOLDER, each part once.
 # A part is a Python application (pins/NAME.txt), `node`, `n8n`, `go`, `java`, `debian` or `gitea`.
-# The default is all. Debian's packages are only unpacked, so no service starts. Gitea needs micromamba.
+# The default is all. Debian's packages are only unpacked, so no service starts.
+# Gitea and n8n need micromamba.
 #
 # usage: applications.sh FOLDER [PART...]
 set -euo pipefail
 folder=$(realpath -m "${1:?usage: applications.sh FOLDER [PART...]}")
 shift
-pins=$(cd "$(dirname "$0")/../../kernel-db/tests/clients/applications/pins" && pwd)
+scripts=$(dirname "$0")
+pins=$(cd "$scripts/../../kernel-db/tests/clients/applications/pins" && pwd)
 scenarios=$(dirname "$pins")/scenarios
-uv=uv==0.14.0
+uv=uv==0.14.1
 gitea=gitea=1.25.5
+# This release of n8n refuses to start on a newer Node.js.
+n8n_node=nodejs=24
 # Each program's own go.sum pins its dependencies.
 goose=github.com/pressly/goose/v3/cmd/goose@v3.30.2
 migrate=github.com/golang-migrate/migrate/v4/cmd/migrate@v4.20.1
-miniflux=miniflux.app/v2@v2.3.5
+miniflux=miniflux.app/v2@v2.3.6
 # The system's release fixes their versions.
 debian=(ruby-activerecord ruby-pg pdns-server pdns-backend-pgsql)
 
 install_uv() {
-  python3 -m venv "$1"
+  "$scripts/venv.sh" "$1"
   "$1/bin/pip" install --quiet --disable-pip-version-check "$uv"
 }
 
+# The first line of the pins names the version of Python.
 # The environments share their files, as hard links into uv's cache.
 install_python() {
+  local list=$pins/${1##*/}.txt
   once uv install_uv "$uv"
-  python3 -m venv --without-pip "$1"
-  "$folder/uv/bin/uv" pip sync --quiet --cache-dir "$folder/cache" --python "$1/bin/python" \
-    "$pins/$(basename "$1").txt"
+  "$scripts/venv.sh" "$1" "$(sed -n '1s/^# Resolved for Python \([0-9.]*\) .*/\1/p' "$list")"
+  "$folder/uv/bin/uv" pip sync --quiet --cache-dir "$folder/cache" --python "$1/bin/python" "$list"
 }
 
 # Installs the lock file in folder $2, or else that of the scenarios in JavaScript.
 install_node() {
-  mkdir "$1"
+  "$scripts/needs.sh" node npm
+  mkdir -p "$1"
   cp "${2:-$pins}"/package*.json "$1"
   npm ci --prefix "$1" --silent --no-audit --no-fund --no-update-notifier --ignore-scripts
 }
 
 # n8n takes xlsx from its maker's site. The pins replace it by npm's release, which no scenario calls.
 install_n8n() {
+  micromamba create --quiet --yes --prefix "$1" --override-channels -c conda-forge "$n8n_node"
   install_node "$1" "$pins/n8n"
 }
 
@@ -47,7 +54,7 @@ install_n8n() {
 install_go() {
   local scenario
   local other_drivers=no_clickhouse,no_libsql,no_mssql,no_mysql,no_sqlite3,no_vertica,no_ydb
-  needs go 'Go 1.26 or newer'
+  "$scripts/needs.sh" go
   GOBIN=$1/bin go install -tags "$other_drivers" "$goose"
   GOBIN=$1/bin go install -tags postgres "$migrate"
   GOBIN=$1/bin go install "$miniflux"
@@ -61,8 +68,7 @@ install_go() {
 }
 
 install_java() {
-  needs javac 'a JDK, 17 or newer'
-  needs mvn Maven
+  "$scripts/needs.sh" javac mvn
   mkdir "$1"
   cp "$pins/pom.xml" "$1"
   mvn --batch-mode --quiet --strict-checksums --file "$1" dependency:copy-dependencies \
@@ -95,10 +101,6 @@ once() {
   echo "$3" >"$folder/$1/installed"
 }
 
-needs() {
-  command -v "$1" >/dev/null || { echo "applications: $1 is missing: install $2" >&2; exit 1; }
-}
-
 has() {
   command -v "$1" >/dev/null || { echo "applications: $part is left out: it needs $1" >&2; return 1; }
 }
@@ -109,7 +111,7 @@ mkdir -p "$folder"
 for part in "${parts[@]}"; do
   case $part in
     node) once node install_node "$(cksum <"$pins/package-lock.json")" ;;
-    n8n) once n8n install_n8n "$(cksum <"$pins/n8n/package-lock.json")" ;;
+    n8n) ! has micromamba || once n8n install_n8n "$n8n_node $(cksum <"$pins/n8n/package-lock.json")" ;;
     go)
       stamp=$(cat "$pins"/go.{mod,sum} "$scenarios"/*.go | cksum)
       once go install_go "$goose $migrate $miniflux $stamp"
