@@ -128,7 +128,9 @@ def test_what_a_child_cannot_share_is_refused(cluster, name):
 
 
 LEAVING = """
-import os, sys, psycopg, pytest, dbos_cluster
+import os, sys, warnings, psycopg, pytest, dbos_cluster
+# The fork happens while the executor's threads run, of which Python warns.
+warnings.filterwarnings("ignore", "This process .* is multi-threaded", DeprecationWarning)
 name = sys.argv[1]
 cluster = dbos_cluster.connect()
 lent = dbos_cluster.connect(psycopg.connect(cluster.session.conninfo, autocommit=True))
