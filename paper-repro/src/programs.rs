@@ -67,10 +67,12 @@ pub fn find(name: &str, first: Option<PathBuf>) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-/// Cargo adds a hash to the name of a benchmark.
+/// Cargo writes a benchmark to `build/PACKAGE/HASH/out/NAME-HASH`.
 fn newest_engine(built: &Path) -> Option<PathBuf> {
-    let files = fs::read_dir(built.join("deps")).into_iter().flatten();
-    let programs = files.flatten().map(|file| file.path()).filter(|path| {
+    let entries = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
+    let units = entries(built.join("build/kernel-db"));
+    let files = units.flat_map(|unit| entries(unit.path().join("out")));
+    let programs = files.map(|file| file.path()).filter(|path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         name.starts_with("engine-") && !name.contains('.')
     });
@@ -87,13 +89,14 @@ mod tests {
         let [built, out] = ["release", "results"].map(|name| folder.path().join(name));
         let keep = || Programs::keep(&built.join("dbos"), &built, folder.path(), &out);
         assert!(keep().is_err(), "nothing is built");
-        fs::create_dir_all(built.join("deps")).unwrap();
-        fs::write(built.join("deps/engine-0123.d"), "no program").unwrap();
+        let unit = built.join("build/kernel-db/0123/out");
+        fs::create_dir_all(&unit).unwrap();
+        fs::write(unit.join("engine-0123.d"), "no program").unwrap();
         let build = |text: &str| {
-            for program in ["dbos", "deps/engine-0123"] {
+            for program in [built.join("dbos"), unit.join("engine-0123")] {
                 let new = built.join("new");
                 fs::write(&new, text).unwrap();
-                fs::rename(new, built.join(program)).unwrap();
+                fs::rename(new, program).unwrap();
             }
         };
         build("old");

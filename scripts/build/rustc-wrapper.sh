@@ -19,9 +19,10 @@ for argument; do
     --test) is_test=1 ;;
     simulator) is_simulator=1 ;;
     */benches/*.rs) is_benchmark=1 ;;
-    */ci/deps) is_ci_profile=1 ;;
-    */history/release/deps) ;;
-    /*/release/deps) release_dir=${argument%/deps} ;;
+    # Cargo writes each crate to PROFILE/build/PACKAGE/HASH/out.
+    /*/ci/build/*/out) is_ci_profile=1 ;;
+    /*/history/release/build/*/out) ;;
+    /*/release/build/*/out) release_dir=${argument%/build/*} ;;
     opt-level=3) is_optimised=1 ;;
     *linker=* | *linker-features=* | *fuse-ld=* | --target) has_other_linker=1 ;;
   esac

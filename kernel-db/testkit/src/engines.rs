@@ -185,9 +185,9 @@ pub fn binary() -> Result<PathBuf> {
     binary_of(&test)
 }
 
-/// Cargo puts a test into `PROFILE/deps` and a binary into `PROFILE`.
+/// Cargo puts a test into `PROFILE/build/PACKAGE/HASH/out` and a binary into `PROFILE`.
 fn binary_of(test: &Path) -> Result<PathBuf> {
-    let dir = test.ancestors().nth(2).unwrap_or(test);
+    let dir = test.ancestors().nth(5).unwrap_or(test);
     let binary = dir.join("dbos");
     if binary.is_file() {
         return Ok(binary);
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn a_missing_binary_names_the_profile_to_build() {
         for (dir, profile) in [("debug", "dev"), ("quick", "quick"), ("release", "release")] {
-            let test = format!("/nonexistent/{dir}/deps/test-1");
+            let test = format!("/nonexistent/{dir}/build/dbos/1/out/test-1");
             let error = binary_of(Path::new(&test)).unwrap_err().to_string();
             assert!(
                 error.contains(&format!("/nonexistent/{dir}/dbos ")),
