@@ -348,7 +348,7 @@ fn argument(change: &Change<'_>, arg: &ast::OperateFunctionArg) -> Result<Functi
         bind_default(&change.shared(), &value)?;
     }
     Ok(FunctionArg {
-        name: arg.name.as_ref().map(argument_name).unwrap_or_default(),
+        name: arg.name.as_ref().map(ident).unwrap_or_default(),
         data_type,
         domain,
         mode,
@@ -509,15 +509,6 @@ pub(crate) fn drop_routine(
     release(change, def.id, &what, cascade)?;
     change.catalog.remove(def.id);
     Ok(())
-}
-
-/// An argument's name: sqlparser leaves the quotes around it.
-fn argument_name(name: &ast::Ident) -> String {
-    let quoted = name.value.strip_prefix('"');
-    match quoted.and_then(|n| n.strip_suffix('"')) {
-        Some(quoted) => quoted.to_string(),
-        None => ident(name),
-    }
 }
 
 /// One column is a scalar with a name; several are a record.

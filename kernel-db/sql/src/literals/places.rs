@@ -232,10 +232,16 @@ impl Places<'_> {
             Expr::Between {
                 expr, low, high, ..
             } => self.compared(expr, [&**low, &**high]),
-            Expr::InList { expr, list, .. } => self.compared(expr, list),
-            Expr::InSubquery { subquery, .. } | Expr::Exists { subquery, .. } => {
-                self.query(subquery)
+            Expr::In {
+                expr,
+                target: ast::InTarget::List(list),
+                ..
+            } => self.compared(expr, list),
+            Expr::In {
+                target: ast::InTarget::Subquery(subquery),
+                ..
             }
+            | Expr::Exists { subquery, .. } => self.query(subquery),
             _ => {}
         }
     }

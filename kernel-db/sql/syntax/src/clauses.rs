@@ -6,8 +6,7 @@ pub use crate::rewrite::do_block::is_do;
 pub use crate::rewrite::element_assignment::{assigned_element, assigned_element_mut};
 pub use crate::rewrite::insert::{Overriding, conflict_target, overriding};
 pub use crate::rewrite::query::{
-    Exclusion, alias_name, does_nothing, is_all_fields, is_rows_from, order_and_exclusion,
-    using_list,
+    Exclusion, alias_name, is_all_fields, is_rows_from, order_and_exclusion, using_list,
 };
 pub use crate::rewrite::row_locks::lock_strength;
 pub use crate::rewrite::{is_cost, is_rows};

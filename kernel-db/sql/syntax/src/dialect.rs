@@ -3,11 +3,29 @@
 //! Precedence, from PostgreSQL's manual: unary minus binds closer than `^`, `~` as loosely as other operators, and what
 //! follows IS DISTINCT FROM ends before AND. ISNULL is a test, not an alias. BETWEEN has a SYMMETRIC form. A column may be
 //! called `interval`, FROM may stand first in TRIM, and a list that begins with a subquery is a list.
+//!
+//! [`Grammar`] answers as sqlparser's PostgreSQL dialect, except for these methods, which keep the
+//! trait's default. The first five would change the meaning of stored text.
+//!
+//! | Method | The answer of the PostgreSQL dialect would |
+//! |---|---|
+//! | `supports_string_literal_{column,table}_alias` | refuse `AS 'name'`, which releases accept |
+//! | `is_interval_qualifier` | make `days` an alias in `interval '1' days` |
+//! | `supports_left_associative_joins_without_parens` | nest a join that has no ON |
+//! | `supports_non_decimal_integer_literals` | make `0x1F` a number, not a bit string |
+//! | `supports_copy_from_stdin_data` | take the statements after COPY for data |
+//! | `is_custom_type_typed_string` | compete with [`misread::typed_literal`] |
+//! | `supports_order_by_using_operator` | accept operators that cannot sort here |
+//! | `supports_table_inheritance_markers` | accept `f * (1)` in FROM; a rewrite removes ONLY |
+//! | `supports_aliased_function_args` | accept `f(a AS b)` |
+//! | `supports_column_generic_options` | accept OPTIONS in RETURNS TABLE |
 
 use std::any::TypeId;
 
-use sqlparser::ast::{BinaryOperator, CastKind, Expr, Ident, TrimWhereField, UnaryOperator};
-use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
+use sqlparser::ast::{
+    BinaryOperator, CastKind, Expr, Ident, InTarget, Statement, TrimWhereField, UnaryOperator,
+};
+use sqlparser::dialect::{BindPlaceholderStyle, Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
@@ -45,6 +63,10 @@ impl Dialect for Grammar {
 
     fn identifier_quote_style(&self, identifier: &str) -> Option<char> {
         POSTGRES.identifier_quote_style(identifier)
+    }
+
+    fn ordered_bind_placeholder_style(&self) -> Option<BindPlaceholderStyle> {
+        POSTGRES.ordered_bind_placeholder_style()
     }
 
     fn is_delimited_identifier_start(&self, ch: char) -> bool {
@@ -129,8 +151,24 @@ impl Dialect for Grammar {
         supports_select_wildcard_with_alias,
         supports_comma_separated_trim,
         supports_xml_expressions,
-        supports_comment_optimizer_hint
+        supports_comment_optimizer_hint,
+        supports_cte_materialization,
+        supports_tilde_like_match_operator,
+        supports_comparison_in_between_low_bound,
+        supports_create_group,
+        supports_drop_group,
+        supports_alter_user_as_alter_role,
+        supports_create_role_if_not_exists,
+        supports_sql_option_without_value,
+        supports_exclude_constraint,
+        supports_add_column_if_not_exists,
+        supports_attach_partition_of,
+        supports_detach_partition_of
     );
+
+    fn parse_statement(&self, parser: &mut Parser) -> Option<Result<Statement, ParserError>> {
+        misread::foreign_create(parser)
+    }
 
     fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
         let precedence = match &parser.peek_token_ref().token {
@@ -198,6 +236,9 @@ impl Dialect for Grammar {
         if is_null_test(&parser.peek_token_ref().token) {
             parser.next_token();
             return Some(left().map(Expr::IsNull));
+        }
+        if let Some(refusal) = misread::json_test(parser) {
+            return Some(refusal);
         }
         if let Some(op) = split_operator(parser) {
             let right = parser
@@ -363,19 +404,18 @@ fn list_or_query(parser: &mut Parser, expr: &Expr, negated: bool) -> Result<Expr
         parser.expect_token(&Token::RParen)?;
         Ok(query)
     })?;
-    if let Some(subquery) = subquery {
-        return Ok(Expr::InSubquery {
-            expr,
-            subquery,
-            negated,
-        });
-    }
-    let list = parser.parse_comma_separated(Parser::parse_expr)?;
-    parser.expect_token(&Token::RParen)?;
-    Ok(Expr::InList {
+    let target = if let Some(subquery) = subquery {
+        InTarget::Subquery(subquery)
+    } else {
+        let list = parser.parse_comma_separated(Parser::parse_expr)?;
+        parser.expect_token(&Token::RParen)?;
+        InTarget::List(list)
+    };
+    Ok(Expr::In {
         expr,
-        list,
+        target,
         negated,
+        global: false,
     })
 }
 
@@ -442,7 +482,6 @@ fn national_string(parser: &mut Parser) -> Option<Expr> {
         kind: CastKind::Cast,
         expr: Box::new(Expr::Value(value.with_span(parser.next_token().span))),
         data_type: sqlparser::ast::DataType::Custom(vec![Ident::new("bpchar")].into(), Vec::new()),
-        array: false,
         format: None,
     })
 }
@@ -463,7 +502,6 @@ fn precise_interval(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
             kind: CastKind::Cast,
             expr: Box::new(Expr::Value(text)),
             data_type,
-            array: false,
             format: None,
         })
     })

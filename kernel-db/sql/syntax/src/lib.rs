@@ -38,7 +38,7 @@ mod words;
 
 use kernel_base::error::Result;
 pub use misread::is_value_keyword;
-pub use names::{ident, name_span, named_operator, object_name};
+pub use names::{ident, into_name, name_span, named_operator, object_name};
 pub use words::{quote, string_value};
 
 /// One statement of a client, by the part of the server that runs it.

@@ -1,11 +1,86 @@
 //! Syntax that sqlparser would read as something else: a name, an alias or a call.
 
-use sqlparser::ast::{CastKind, Expr, ObjectName};
+use sqlparser::ast::{CastKind, Expr, ObjectName, Statement};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::Token;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use crate::parser::is_blank;
 use kernel_sql_types::DataType;
+
+/// Removes the keyword from words that sqlparser must read as names.
+pub(crate) fn unmark_names(tokens: &mut [TokenWithSpan]) {
+    use Keyword::{AS, DISTINCT, FETCH, GROUP, LIMIT, NoKeyword, OFFSET, ORDER, SELECT, WINDOW};
+    let mut begins_select_list = false;
+    let mut is_label = false;
+    for token in tokens.iter_mut().filter(|token| !is_blank(token)) {
+        let Token::Word(word) = &mut token.token else {
+            begins_select_list = false;
+            is_label = token.token == Token::Period;
+            continue;
+        };
+        // Stored text may select a column with such a name. sqlparser would see an empty list.
+        let is_first_column = begins_select_list
+            && matches!(
+                word.keyword,
+                FETCH | GROUP | LIMIT | OFFSET | ORDER | WINDOW
+            );
+        if is_first_column || is_unused(word.keyword) {
+            word.keyword = NoKeyword;
+        }
+        begins_select_list = !is_label && matches!(word.keyword, SELECT | DISTINCT);
+        is_label = word.keyword == AS;
+    }
+}
+
+/// True for keywords of syntax that is missing here, or that this crate reads by the text of its
+/// words. As plain words they can also name a type in `name 'text'` and `name ARRAY[3]`.
+#[rustfmt::skip]
+fn is_unused(keyword: Keyword) -> bool {
+    use Keyword::*;
+    matches!(
+        keyword,
+        ALSO | APPROXIMATE | ASYNC | ATOMIC | BASETYPE | COMBINEFUNC | CONFIGURATION | DESERIALFUNC
+            | DICTIONARY | DIRECTORY | FALLBACK | FINALFUNC | FINALFUNC_EXTRA | FINALFUNC_MODIFY
+            | FINALIZE | GLOB | HANDLER | HYPOTHETICAL | INDEXED | INITCOND | LOGGED | MAPPING
+            | MFINALFUNC | MFINALFUNC_EXTRA | MFINALFUNC_MODIFY | MINITCOND | MINVFUNC | MSFUNC
+            | MSSPACE | MSTYPE | OVERRIDING | PARSER | PROC | PROCEDURES | PUT | READ_WRITE
+            | ROUTINE | ROUTINES | SCALAR | SERIALFUNC | SFUNC | SHAREABLE | SORTOP | SSPACE | STYPE
+            | TEMPLATE | TOP | TYPES | VALIDATOR | WAREHOUSE | ZEROFILL
+    )
+}
+
+/// A syntax error for CREATE with words of other databases. Before FUNCTION, sqlparser would drop
+/// them. [`crate::ddl`] has already taken the valid statements that have one of these words.
+pub(crate) fn foreign_create(parser: &Parser) -> Option<Result<Statement, ParserError>> {
+    use Keyword::{
+        CREATE, GLOBAL, LOCAL, MULTISET, OR, REPLACE, SCHEMA, SET, TEMP, TEMPORARY, UNLOGGED,
+        VOLATILE,
+    };
+    let keyword = |n| crate::rewrite::keyword(parser.peek_nth_token_ref(n));
+    if keyword(0) != Some(CREATE) {
+        return None;
+    }
+    let at = (1..=5).find(|n| {
+        !matches!(
+            keyword(*n),
+            Some(OR | REPLACE | GLOBAL | LOCAL | TEMP | TEMPORARY)
+        )
+    })?;
+    matches!(keyword(at)?, MULTISET | SCHEMA | SET | UNLOGGED | VOLATILE)
+        .then(|| parser.expected("a kind of object", parser.peek_nth_token(at)))
+}
+
+/// A syntax error for `IS [NOT] JSON`, as in PostgreSQL 15.
+pub(crate) fn json_test(parser: &Parser) -> Option<Result<Expr, ParserError>> {
+    let keyword = |n| crate::rewrite::keyword(parser.peek_nth_token_ref(n));
+    if keyword(0) != Some(Keyword::IS) {
+        return None;
+    }
+    let at = 1 + usize::from(keyword(1) == Some(Keyword::NOT));
+    (keyword(at) == Some(Keyword::JSON))
+        .then(|| parser.expected("a test", parser.peek_nth_token(at)))
+}
 
 /// True for the words that sqlparser reserves for other databases. They can be aliases.
 pub(crate) fn is_foreign(keyword: Keyword) -> bool {
@@ -62,7 +137,6 @@ pub(crate) fn typed_literal(parser: &mut Parser) -> Option<Result<Expr, ParserEr
             kind: CastKind::Cast,
             expr: Box::new(Expr::Value(parser.parse_value()?)),
             data_type,
-            array: false,
             format: None,
         })
     })

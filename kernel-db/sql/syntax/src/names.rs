@@ -32,6 +32,16 @@ pub fn object_name(name: &ast::ObjectName) -> Result<(Option<String>, String)> {
     Ok((schema, last))
 }
 
+/// The schema, if given, and the name of the table that SELECT INTO creates.
+pub fn into_name(into: &ast::SelectInto) -> Result<(Option<String>, String)> {
+    let parts = match into.targets.as_slice() {
+        [ast::Expr::Identifier(name)] => vec![name.clone()],
+        [ast::Expr::CompoundIdentifier(parts)] => parts.clone(),
+        _ => return Err(Error::syntax("SELECT INTO takes the name of one table")),
+    };
+    object_name(&parts.into())
+}
+
 /// Span of a name's last part.
 pub fn name_span(name: &ast::ObjectName) -> Span {
     match name.0.first() {

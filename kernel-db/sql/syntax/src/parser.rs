@@ -25,7 +25,8 @@ const BLANK_BYTES: usize = 4 * size_of::<TokenWithSpan>();
 const TOKEN_BYTES: usize = BLANK_BYTES + 2 * size_of::<ast::Expr>();
 
 /// How deep the parser recurses. An operator in parentheses or a subquery takes two levels.
-const NESTING_MAX: usize = 128;
+/// The innermost operand takes up to two more, for an interval and for the name of a type.
+const NESTING_MAX: usize = 128 + 2;
 
 /// The language of statements, functions and expressions.
 pub const DIALECT: Grammar = Grammar;
@@ -160,14 +161,6 @@ fn has_junk(parameter: &str) -> bool {
 }
 
 fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parsed>> {
-    for token in &mut tokens {
-        // sqlparser gives these words a meaning from other databases. In PostgreSQL they are names.
-        if let Token::Word(word) = &mut token.token
-            && matches!(word.keyword, Keyword::DIRECTORY | Keyword::TOP)
-        {
-            word.keyword = Keyword::NoKeyword;
-        }
-    }
     crate::rewrite::clause_order::rewrite(&mut tokens);
     crate::rewrite::row_locks::rewrite(&mut tokens);
     let mut statements = Vec::new();
@@ -270,6 +263,7 @@ fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
         return Err(Error::syntax(format!("syntax error: {}", error.message)).at(start));
     }
     super::long_chains::check(&tokens)?;
+    crate::misread::unmark_names(&mut tokens);
     Ok(crate::rewrite::array_types::rewrite(strings_joined(tokens)))
 }
 

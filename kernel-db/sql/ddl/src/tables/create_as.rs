@@ -10,7 +10,7 @@ use kernel_sql_engine::catalog::{ColumnDef, Table};
 use kernel_sql_engine::exec::rebuild;
 use kernel_sql_engine::plan::{Expr, Plan, Query, QueryBody, RowRules};
 use kernel_sql_syntax::ddl::tables::{CreateTable, Name, TableQuery};
-use kernel_sql_syntax::object_name;
+use kernel_sql_syntax::into_name;
 use kernel_sql_types::DataType;
 
 /// Puts `table` with the columns of a query. Returns the number of rows, if it stores them.
@@ -72,7 +72,7 @@ pub(crate) fn select_into(change: &mut Change<'_>, query: &ast::Query) -> Result
         _ => None,
     };
     let into = into.ok_or_else(|| Error::internal("a query without INTO ran as DDL"))?;
-    let (schema, name) = object_name(&into.name)?;
+    let (schema, name) = into_name(&into)?;
     let create = CreateTable {
         name: Name { schema, name },
         temporary: into.temporary,

@@ -1,5 +1,7 @@
 //! Calls of aggregate functions.
 
+use sqlparser::ast::OrderBySort;
+
 use super::call::Call;
 use super::{Binder, Typed};
 use crate::DataType;
@@ -87,7 +89,7 @@ impl Binder<'_> {
         let mut order = Vec::with_capacity(call.order.len());
         for key in call.order {
             let bound = self.expr(&key.expr)?;
-            let desc = key.options.asc == Some(false);
+            let desc = key.options.sort == Some(OrderBySort::Desc);
             order.push((
                 self.settle(bound)?.expr,
                 desc,

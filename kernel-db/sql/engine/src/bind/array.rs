@@ -310,11 +310,14 @@ pub(super) fn all_argument(pattern: &ast::Expr) -> Option<&ast::Expr> {
         return None;
     };
     match &list.args[..] {
-        [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] => call
-            .name
-            .to_string()
-            .eq_ignore_ascii_case("all")
-            .then_some(argument),
+        [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))]
+            if list.clauses.is_empty() =>
+        {
+            call.name
+                .to_string()
+                .eq_ignore_ascii_case("all")
+                .then_some(argument)
+        }
         _ => None,
     }
 }

@@ -92,6 +92,10 @@ pub(super) fn parts(call: &ast::Function) -> Result<Call<'_>> {
     for clause in &list.clauses {
         match clause {
             ast::FunctionArgumentClause::OrderBy(order) => parts.order = order,
+            ast::FunctionArgumentClause::Where(_) => {
+                let error = Error::syntax("syntax error at or near \"WHERE\"");
+                return Err(error.hint("write FILTER (WHERE ...) after the call"));
+            }
             other => return Err(Error::unsupported(format!("clause {other}"))),
         }
     }

@@ -23,7 +23,9 @@ impl Binder<'_> {
     ) -> Result<Conflict> {
         let targets = match &on.conflict_target {
             None => Vec::new(),
-            Some(ast::ConflictTarget::Columns(names)) => self.infer(table, alias, names, closed)?,
+            Some(ast::ConflictTarget::Columns { columns, predicate }) => {
+                self.infer(table, alias, columns, predicate.as_ref(), closed)?
+            }
             Some(ast::ConflictTarget::OnConstraint(name)) => {
                 let target = constraint(table, &object_name(name)?.1)?;
                 match target {
@@ -90,9 +92,10 @@ impl Binder<'_> {
         table: &Table,
         alias: &str,
         names: &[ast::Ident],
+        predicate: Option<&ast::Expr>,
         closed: &Closed,
     ) -> Result<Vec<ConflictTarget>> {
-        let (written, predicate) = conflict_target(names)?;
+        let (written, predicate) = conflict_target(names, predicate)?;
         let mut keys = Vec::with_capacity(written.len());
         for key in &written {
             keys.push(match key {

@@ -15,6 +15,15 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_types::errors::no_parameter;
 use kernel_sql_types::letters::{Collation, Mode};
 
+/// The literal or parameter after ESCAPE. 0A000 for another expression.
+pub(super) fn escape_value(escape: Option<&ast::Expr>) -> Result<Option<&ast::ValueWithSpan>> {
+    match escape {
+        None => Ok(None),
+        Some(ast::Expr::Value(value)) => Ok(Some(value)),
+        Some(_) => Err(Error::unsupported("a computed ESCAPE")),
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn expr(&mut self, e: &ast::Expr) -> Result<Typed> {
         let bound = self.nested(|binder| {
@@ -56,16 +65,6 @@ impl Binder<'_> {
             E::Value(value) => self.literal(value),
             E::BinaryOp { left, op, right } => self.binary(left, op, right),
             E::UnaryOp { op, expr } => self.unary(*op, expr),
-            E::Cast {
-                expr,
-                data_type,
-                array: true,
-                ..
-            } => {
-                let element =
-                    ast::ArrayElemTypeDef::SquareBracket(Box::new(data_type.clone()), None);
-                self.cast(expr, &ast::DataType::Array(element))
-            }
             E::Cast {
                 kind: ast::CastKind::Cast | ast::CastKind::DoubleColon,
                 expr,
@@ -120,14 +119,16 @@ impl Binder<'_> {
             E::IsNotFalse(x) => self.is_bool(x, false, true),
             E::IsDistinctFrom(l, r) => self.distinct_from(l, r, false),
             E::IsNotDistinctFrom(l, r) => self.distinct_from(l, r, true),
-            E::InList {
+            E::In {
                 expr,
-                list,
+                target: ast::InTarget::List(list),
+                global: false,
                 negated,
             } => self.in_list(expr, list, *negated),
-            E::InSubquery {
+            E::In {
                 expr,
-                subquery,
+                target: ast::InTarget::Subquery(subquery),
+                global: false,
                 negated,
             } => self.in_subquery(expr, subquery, *negated),
             E::Between {
@@ -147,14 +148,26 @@ impl Binder<'_> {
                 expr,
                 pattern,
                 escape_char,
-            } => self.like(expr, pattern, escape_char.as_ref(), false, *negated),
+            } => self.like(
+                expr,
+                pattern,
+                escape_value(escape_char.as_deref())?,
+                false,
+                *negated,
+            ),
             E::ILike {
                 negated,
                 any: false,
                 expr,
                 pattern,
                 escape_char,
-            } => self.like(expr, pattern, escape_char.as_ref(), true, *negated),
+            } => self.like(
+                expr,
+                pattern,
+                escape_value(escape_char.as_deref())?,
+                true,
+                *negated,
+            ),
             other => self.special_form(other),
         }
     }

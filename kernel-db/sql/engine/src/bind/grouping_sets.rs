@@ -276,7 +276,10 @@ fn nested_item(e: &ast::Expr) -> Option<(bool, Vec<Vec<ast::Expr>>)> {
     let (name, FunctionArguments::List(list)) = (call_name(call), &call.args) else {
         return None;
     };
-    if call.name.0.len() > 1 || !["cube", "rollup"].contains(&name.as_str()) {
+    if call.name.0.len() > 1
+        || !list.clauses.is_empty()
+        || !["cube", "rollup"].contains(&name.as_str())
+    {
         return None;
     }
     let elements = list.args.iter().map(|arg| match arg {

@@ -53,6 +53,10 @@ impl Binder<'_> {
                 }
                 condition
             }
+            // The rewrite of tokens has turned the supported aliases into marks.
+            JoinConstraint::UsingAlias(..) => {
+                return Err(Error::unsupported("this alias of JOIN ... USING"));
+            }
             JoinConstraint::Natural => {
                 let columns = &self.scope()?.columns;
                 let names = common_names(&columns[left..right], &columns[right..]);

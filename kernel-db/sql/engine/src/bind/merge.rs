@@ -2,8 +2,8 @@
 //! row's WHEN clause. Each action is then an UPDATE, DELETE or INSERT that reads these rows.
 
 use sqlparser::ast::{
-    self, BinaryOperator, Expr, Ident, MergeAction, MergeClauseKind, SelectItem, SetExpr,
-    Statement, TableFactor, TableWithJoins,
+    self, BinaryOperator, Expr, Ident, MergeAction, MergeClauseKind, MergeUpdateKind, SelectItem,
+    SetExpr, Statement, TableFactor, TableWithJoins,
 };
 use sqlparser::parser::Parser;
 
@@ -16,7 +16,7 @@ use crate::catalog::{Privileges, Relation, Table};
 use crate::plan::{Part, Plan};
 use crate::prepare::Kind;
 use kernel_base::error::{Error, Result};
-use kernel_sql_syntax::clauses::{does_nothing, overriding};
+use kernel_sql_syntax::clauses::overriding;
 use kernel_sql_syntax::parser::DIALECT;
 use kernel_sql_syntax::{ident, object_name};
 
@@ -219,9 +219,9 @@ impl Merge<'_> {
                 .predicate
                 .clone()
                 .unwrap_or(Expr::value(ast::Value::Boolean(true))),
-            result: match does_nothing(&clause.action) {
-                true => Expr::value(ast::Value::Null),
-                false => integer(number),
+            result: match clause.action {
+                MergeAction::DoNothing { .. } => Expr::value(ast::Value::Null),
+                _ => integer(number),
             },
         };
         let whens = clauses
@@ -239,7 +239,7 @@ impl Merge<'_> {
     /// The statement of the clause with this number; none for DO NOTHING.
     fn action(&self, number: usize, action: &MergeAction) -> Result<Option<Statement>> {
         let mut statement = template(match action {
-            _ if does_nothing(action) => return Ok(None),
+            MergeAction::DoNothing { .. } => return Ok(None),
             MergeAction::Update(_) => "UPDATE t SET c = 0",
             MergeAction::Delete { .. } => "DELETE FROM t",
             MergeAction::Insert(_) => "INSERT INTO t SELECT 0",
@@ -250,9 +250,15 @@ impl Merge<'_> {
         let matched = Some(keys.fold(is_clause(number), and));
         let (target, rows) = (alone(self.written.table.clone()), self.rows()?);
         match (&mut statement, action) {
-            (Statement::Update(update), MergeAction::Update(written)) => {
+            (
+                Statement::Update(update),
+                MergeAction::Update(ast::MergeUpdateExpr {
+                    kind: MergeUpdateKind::Set(assignments),
+                    ..
+                }),
+            ) => {
                 (update.table, update.selection) = (target, matched);
-                update.assignments.clone_from(&written.assignments);
+                update.assignments.clone_from(assignments);
                 update.from = Some(ast::UpdateTableFromKind::AfterSet(vec![alone(rows)]));
             }
             (Statement::Delete(delete), _) => {
@@ -343,9 +349,13 @@ fn check_clauses(merge: &ast::Merge) -> Result<()> {
             clause.clause_kind,
             MergeClauseKind::Matched | MergeClauseKind::NotMatched
         ) && match &clause.action {
-            MergeAction::Update(u) => u.update_predicate.is_none() && u.delete_predicate.is_none(),
+            MergeAction::Update(u) => {
+                matches!(u.kind, MergeUpdateKind::Set(_))
+                    && u.update_predicate.is_none()
+                    && u.delete_predicate.is_none()
+            }
             MergeAction::Insert(insert) => insert.insert_predicate.is_none(),
-            MergeAction::Delete { .. } => true,
+            MergeAction::Delete { .. } | MergeAction::DoNothing { .. } => true,
         }
     };
     let clauses = &merge.clauses;

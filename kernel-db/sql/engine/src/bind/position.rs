@@ -27,9 +27,11 @@ impl Binder<'_> {
                 negated, pattern, ..
             } => ("ilike".to_string(), *negated, &**pattern),
             E::Between { negated, low, .. } => ("between".to_string(), *negated, &**low),
-            E::InList { negated, list, .. } if !list.is_empty() => {
-                ("in".to_string(), *negated, &list[0])
-            }
+            E::In {
+                negated,
+                target: ast::InTarget::List(list),
+                ..
+            } if !list.is_empty() => ("in".to_string(), *negated, &list[0]),
             E::AnyOp {
                 compare_op, right, ..
             }

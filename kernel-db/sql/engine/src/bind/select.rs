@@ -39,6 +39,14 @@ impl Binder<'_> {
         if select.into.is_some() {
             return Err(Error::unsupported("SELECT INTO").hint("use INSERT INTO ... SELECT"));
         }
+        if select.projection.is_empty() && select.from.is_empty() {
+            return Err(match select.distinct {
+                None | Some(ast::Distinct::All) => {
+                    Error::unsupported("an empty select list without FROM")
+                }
+                Some(_) => Error::syntax("SELECT DISTINCT needs a select list"),
+            });
+        }
         if select.qualify.is_some() {
             return Err(Error::unsupported("QUALIFY").hint("put the SELECT into FROM"));
         }
@@ -423,7 +431,7 @@ pub(super) fn ordinal(e: &ast::Expr, columns: usize) -> Result<Option<usize>> {
 }
 
 pub(super) fn sort_key(column: usize, options: &ast::OrderByOptions) -> SortKey {
-    let desc = options.asc == Some(false);
+    let desc = options.sort == Some(ast::OrderBySort::Desc);
     SortKey {
         column,
         desc,

@@ -108,7 +108,9 @@ impl Binder<'_> {
     fn table_calls(&mut self, call: ast::Function, calls: &mut Vec<RowsCall>) -> Result<()> {
         let (_, name) = object_name(&call.name)?;
         match &call.args {
-            ast::FunctionArguments::List(list) if name == "unnest" && list.args.len() > 1 => {
+            ast::FunctionArguments::List(list)
+                if name == "unnest" && list.args.len() > 1 && list.clauses.is_empty() =>
+            {
                 for array in list.args.chunks(1) {
                     calls.push(self.table_call(&plain_call(&call.name, array), &name)?);
                 }

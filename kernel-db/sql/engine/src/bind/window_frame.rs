@@ -36,7 +36,7 @@ impl Binder<'_> {
             self.frame_clause(given, &mut keys, &mut frame)?;
         }
         let order = keys.into_iter().zip(written).map(|(key, written)| {
-            let desc = written.options.asc == Some(false);
+            let desc = written.options.sort == Some(ast::OrderBySort::Desc);
             (key.expr, desc, written.options.nulls_first.unwrap_or(desc))
         });
         Ok(((partition, order.collect()), frame))

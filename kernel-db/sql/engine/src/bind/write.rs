@@ -39,6 +39,7 @@ impl Binder<'_> {
         };
         if insert.or.is_some()
             || insert.overwrite
+            || insert.by_name
             || insert.replace_into
             || !insert.assignments.is_empty()
         {
@@ -320,6 +321,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<(Update, Vec<Column>)> {
+        refuse_cluster(update.on_cluster.as_ref())?;
         if !update.table.joins.is_empty() || !update.order_by.is_empty() || update.limit.is_some() {
             return Err(Error::syntax(
                 "UPDATE takes no JOIN on its target, ORDER BY or LIMIT",
@@ -367,6 +369,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<(Delete, Vec<Column>)> {
+        refuse_cluster(delete.on_cluster.as_ref())?;
         let (ast::FromTable::WithFromKeyword(list) | ast::FromTable::WithoutKeyword(list)) =
             &delete.from;
         let [target] = list.as_slice() else {
@@ -433,6 +436,14 @@ impl Binder<'_> {
             .as_ref()
             .map_or_else(|| table.name.clone(), |a| ident(&a.name));
         Ok((table, alias))
+    }
+}
+
+/// 42601 for ClickHouse's ON CLUSTER, which sqlparser reads in every dialect.
+fn refuse_cluster(cluster: Option<&ast::Ident>) -> Result<()> {
+    match cluster {
+        Some(_) => Err(Error::syntax("syntax error at or near \"ON\"")),
+        None => Ok(()),
     }
 }
 

@@ -134,14 +134,18 @@ fn target(parser: &mut Parser<'_>) -> std::result::Result<Target, ParserError> {
 /// The keys and the predicate of a conflict target.
 type Target = (Vec<ast::Expr>, Option<ast::Expr>);
 
-/// Reads the names that the parser has found in a conflict target.
-pub fn conflict_target(names: &[ast::Ident]) -> Result<Target> {
-    let (mut keys, mut predicate) = (Vec::new(), None);
+/// Reads the names that the parser has found in a conflict target. `unmarked` is a WHERE clause
+/// that the rewrite has left to the parser.
+pub fn conflict_target(names: &[ast::Ident], unmarked: Option<&ast::Expr>) -> Result<Target> {
+    let mut keys = Vec::new();
+    let mut predicate = unmarked.cloned();
     for name in names {
         if let Some(text) = name.value.strip_prefix(KEY) {
             keys.push(parse_expression(text)?);
         } else if let Some(text) = name.value.strip_prefix(PREDICATE) {
-            predicate = Some(parse_expression(text)?);
+            if predicate.replace(parse_expression(text)?).is_some() {
+                return Err(crate::words::syntax("WHERE"));
+            }
         } else {
             keys.push(ast::Expr::Identifier(name.clone()));
         }

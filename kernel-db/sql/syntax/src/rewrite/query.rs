@@ -1,7 +1,7 @@
 //! Query syntax that the parser lacks, brought token by token into forms that it reads. The marks
 //! are quoted names with a NUL character, which no statement can contain.
 
-use sqlparser::ast::{self, MergeAction};
+use sqlparser::ast;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -16,8 +16,6 @@ const ROWS_FROM: &str = "\0rows from";
 const UNNAMED: &str = "\0unnamed";
 /// The field of `(record).*`.
 const ALL_FIELDS: &str = "\0*";
-/// DO NOTHING in MERGE becomes an UPDATE or INSERT of this column.
-const DO_NOTHING: &str = "\0nothing";
 /// A frame's EXCLUDE clause becomes a last ORDER BY key, named by this and the next word.
 const EXCLUDE: &str = "\0exclude ";
 /// The alias behind `USING (...)` becomes a last column of the list, qualified by this name. The
@@ -165,19 +163,6 @@ pub fn order_and_exclusion(spec: &ast::WindowSpec) -> (&[ast::OrderByExpr], Excl
         return (keys, exclusion);
     }
     (&spec.order_by, Exclusion::NoOthers)
-}
-
-/// True for DO NOTHING in MERGE.
-pub fn does_nothing(action: &MergeAction) -> bool {
-    let name = match action {
-        MergeAction::Update(update) => match update.assignments.first().map(|a| &a.target) {
-            Some(ast::AssignmentTarget::ColumnName(name)) => Some(name),
-            _ => None,
-        },
-        MergeAction::Insert(insert) => insert.columns.first(),
-        MergeAction::Delete { .. } => None,
-    };
-    name.is_some_and(|name| *name == vec![ast::Ident::with_quote('"', DO_NOTHING)].into())
 }
 
 /// True if the call of a function with this name stands for `ROWS FROM (arguments)`.
@@ -374,7 +359,7 @@ impl Words<'_> {
         (rows > at + 3).then(|| vec![edit(at, 2, limit), end])
     }
 
-    /// `DO NOTHING` and `INSERT DEFAULT VALUES` behind THEN.
+    /// `INSERT DEFAULT VALUES` behind THEN.
     fn merge_action(&self, at: usize) -> Option<Vec<Edit>> {
         let word = Token::make_keyword;
         let values = [
@@ -383,32 +368,8 @@ impl Words<'_> {
             word("DEFAULT"),
             Token::RParen,
         ];
-        if self.is_word(at, "insert") && self.is_word(at + 1, "default") {
-            return Some(vec![edit(at + 1, 2, values.into())]);
-        }
-        (self.is_word(at, "do") && self.is_word(at + 1, "nothing")).then_some(())?;
-        let mut before = (1..at).rev().take(CLAUSE_TOKENS_MAX);
-        let matched = before.find(|i| self.is_word(*i, "matched"))?;
-        let action = match self.is_word(matched - 1, "not") {
-            true => [
-                [
-                    word("INSERT"),
-                    Token::LParen,
-                    mark(DO_NOTHING),
-                    Token::RParen,
-                ],
-                values,
-            ]
-            .concat(),
-            false => vec![
-                word("UPDATE"),
-                word("SET"),
-                mark(DO_NOTHING),
-                Token::Eq,
-                word("NULL"),
-            ],
-        };
-        Some(vec![edit(at, 2, action)])
+        let found = self.is_word(at, "insert") && self.is_word(at + 1, "default");
+        found.then(|| vec![edit(at + 1, 2, values.into())])
     }
 
     fn exclude(&self, at: usize) -> Option<Vec<Edit>> {

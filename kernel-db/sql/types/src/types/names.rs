@@ -74,7 +74,12 @@ impl DataType {
                 return Ok((element.array()?, modifier));
             }
             Sql::Custom(name, arguments) => {
-                let numbers = arguments.iter().map(|argument| argument.parse::<i64>());
+                let numbers = arguments.iter().map(|argument| match argument {
+                    ast::TypeModifier::Number(text, _) | ast::TypeModifier::String(text) => {
+                        text.parse::<i64>()
+                    }
+                    ast::TypeModifier::Identifier(name) => name.to_string().parse(),
+                });
                 let numbers = numbers.collect::<std::result::Result<Vec<_>, _>>();
                 let invalid = |_| Error::syntax("type modifiers must be integer constants");
                 (custom(name, user_types)?, numbers.map_err(invalid)?)

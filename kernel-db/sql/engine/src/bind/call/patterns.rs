@@ -4,6 +4,7 @@ use sqlparser::ast::{self, BinaryOperator};
 
 use crate::bind::array::all_argument;
 use crate::bind::coerce::no_operator;
+use crate::bind::expr::escape_value;
 use crate::bind::rows::unnested;
 use crate::bind::{Binder, Typed};
 use crate::cast::CastContext;
@@ -26,7 +27,8 @@ impl Binder<'_> {
             } => {
                 let text = self.expr(expr)?;
                 let mut args = vec![self.expr(pattern)?];
-                args.extend(escape_char.as_ref().map(|c| self.literal(c)).transpose()?);
+                let escape = escape_value(escape_char.as_deref())?;
+                args.extend(escape.map(|c| self.literal(c)).transpose()?);
                 let regex = self.builtin("similar_to_escape", args)?;
                 let op = match negated {
                     true => BinaryOperator::PGRegexNotMatch,

@@ -211,9 +211,10 @@ impl Printer<'_> {
                 pattern,
                 escape_char: None,
             } => self.like(expr, if *negated { "!~~*" } else { "~~*" }, pattern),
-            Expr::InList {
+            Expr::In {
                 expr,
-                list,
+                target: ast::InTarget::List(list),
+                global: false,
                 negated,
             } => self.in_list(expr, list, *negated),
             Expr::AnyOp {

@@ -287,7 +287,10 @@ impl Select<'_> {
                 return None;
             };
             let keys = keys.iter().map(|key| {
-                let order = match (key.options.asc == Some(false), key.options.nulls_first) {
+                let order = match (
+                    key.options.sort == Some(ast::OrderBySort::Desc),
+                    key.options.nulls_first,
+                ) {
                     (false, Some(true)) => " NULLS FIRST",
                     (false, _) => "",
                     (true, Some(false)) => " DESC NULLS LAST",
