@@ -59,11 +59,16 @@ macro_rules! walker {
 
 walker!(
     /// Shows `node` and everything below it to `visitor`, until that breaks.
-    read, Visit, Visitor,
+    read,
+    Visit,
+    Visitor,
 );
 walker!(
     /// As [`read`], for a visitor that edits the tree.
-    edit, VisitMut, VisitorMut, mut
+    edit,
+    VisitMut,
+    VisitorMut,
+    mut
 );
 
 /// Calls `each` with every expression, before its operands.
