@@ -110,7 +110,7 @@ pub fn staged_key(txn: TxnId, key: &[u8]) -> Bytes {
 }
 
 /// Where a chunk of writes is staged. No staged write has a key in table 0.
-/// A chunk's name is its last key, or in protocol 15 its number.
+/// A chunk's name is its last key, or its number until `Format::AttachedChunks` is active.
 pub fn chunk_key(txn: TxnId, name: &[u8]) -> Bytes {
     staged_key(txn, &[&[0; 4][..], name].concat())
 }

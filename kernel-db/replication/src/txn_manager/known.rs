@@ -513,7 +513,8 @@ impl Known {
         let value = same.map_or(value, |held| held.value.clone());
         let held = Held {
             mode,
-            checked: checked || before.is_some_and(|held| stays_checked(held.checked, held.mode, mode)),
+            checked: checked
+                || before.is_some_and(|held| stays_checked(held.checked, held.mode, mode)),
             value,
             number: self.usage.count_lock(),
         };

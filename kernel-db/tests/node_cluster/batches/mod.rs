@@ -134,11 +134,13 @@ async fn the_size_of_the_work_chooses_the_executor_and_the_order_of_the_joins() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn lookups_on_other_nodes_end_a_trial_sooner() {
     let join = "SELECT count(day) FROM generate_series(1, 240) g JOIN sale ON id = g * 11";
-    for (nodes, has_batches) in [(1, false), (3, true)] {
+    for nodes in [1, 3] {
         let (_cluster, client) =
             shop((nodes, nodes as u32), |own| own.run_limit_steps = 1000).await;
         for (begin, end) in [("SELECT 1", "SELECT 1"), ("BEGIN", "COMMIT")] {
-            // The followers of the client's node must catch up first.
+            // After BEGIN, a join reads its many keys from the followers of the client's node.
+            let has_batches = nodes > 1 && begin != "BEGIN";
+            // Those followers must catch up first.
             for attempt in 0.. {
                 query(&client, begin).await;
                 let plan = analysed(&client, join).await;

@@ -167,8 +167,16 @@ async fn a_row_that_an_insert_has_waited_for_is_not_updated_from_its_old_version
     let (cluster, client) = cluster(|_| {}).await;
     let holder = cluster.connect(2).await;
     let writer = cluster.connect(3).await;
-    query(&client, "CREATE TABLE src AS SELECT g AS k FROM generate_series(16001, 20000) g").await;
-    query(&client, "SET default_transaction_isolation = 'read committed'").await;
+    query(
+        &client,
+        "CREATE TABLE src AS SELECT g AS k FROM generate_series(16001, 20000) g",
+    )
+    .await;
+    query(
+        &client,
+        "SET default_transaction_isolation = 'read committed'",
+    )
+    .await;
     let statement = "WITH i AS (INSERT INTO t SELECT k, 0, 1 FROM src ORDER BY -k
                                 ON CONFLICT DO NOTHING RETURNING k)
                      UPDATE t SET v = v + 1 WHERE k > 16000 AND k NOT IN (SELECT k FROM i)";

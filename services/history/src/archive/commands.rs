@@ -148,7 +148,8 @@ pub async fn serve(global: &Global, args: &DrainArgs) -> Result<Infallible> {
     let admin = attached(global, args, false).await?;
     tracing::info!("the archive is in {}", admin.session.root()?.display());
     // In a task of its own, writing files does not hold up the caller's other work.
-    Ok(SpawnedTask::spawn(repeat(global.clone(), admin)).await?)
+    let Err(failure) = SpawnedTask::spawn(repeat(global.clone(), admin)).await;
+    Err(failure.into())
 }
 
 async fn repeat(global: Global, mut admin: Admin) -> Infallible {

@@ -98,7 +98,7 @@ impl<S: StateStore> Executor<S> {
         })))
     }
 
-    /// The order of protocol 15.
+    /// Serves a coordinator that may not write `Format::AttachedChunks` yet: it prepares first.
     fn append_to_prepared(&mut self, now: Now, append: &Append) -> Result<Step> {
         self.keep(append.txn, now)?;
         let prepared = self.doubt.prepared(append.txn);

@@ -8,8 +8,8 @@ use kernel_base::error::{Error, Result};
 
 /// Locks the keys of one chunk, and logs it. It may be repeated. Answer: `Locked`, without rows.
 ///
-/// While protocol 15 is active, `set` is 0. The part is then prepared already, with locks on the
-/// whole tables, and the answer is `Done`.
+/// Until `Format::AttachedChunks` is active, `set` is 0. The part is then prepared already, with
+/// locks on the whole tables, and the answer is `Done`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Append {
     #[prost(message, required, tag = "1")]

@@ -374,7 +374,10 @@ impl<'a> LeaderRows<'a> {
                 self.findings.keys.push(HeldKey {
                     key,
                     mode: mode.into(),
-                    checked: since.is_some() || before.is_some_and(|held| super::stays_checked(held.checked, held.mode(), mode)),
+                    checked: since.is_some()
+                        || before.is_some_and(|held| {
+                            super::stays_checked(held.checked, held.mode(), mode)
+                        }),
                     value: row.value,
                 });
             }

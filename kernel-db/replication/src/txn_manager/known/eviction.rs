@@ -93,7 +93,9 @@ impl Known {
         }
         let added = self.usage.locks - self.usage.locks_before;
         let outgrows = |bytes: usize| added > bytes / BYTES_PER_LOCK;
-        if added > self.limits.locks / 2 || (outgrows(FETCHED_BYTES_MIN) && outgrows(fetched_bytes_max())) {
+        if added > self.limits.locks / 2
+            || (outgrows(FETCHED_BYTES_MIN) && outgrows(fetched_bytes_max()))
+        {
             self.drop_old_rows();
         }
     }
@@ -129,7 +131,9 @@ impl Known {
         let mut last_old = self.usage.locks.saturating_sub(self.limits.locks / 8);
         if self.ask.is_some() {
             let most = 2 * fetched_bytes_max() / BYTES_PER_LOCK;
-            last_old = last_old.min(self.usage.locks_before_fetches[0]).max(self.usage.locks.saturating_sub(most));
+            last_old = last_old
+                .min(self.usage.locks_before_fetches[0])
+                .max(self.usage.locks.saturating_sub(most));
         }
         let mut freed = 0;
         self.held.retain(|(_, key), held| {

@@ -239,7 +239,9 @@ pub(super) fn only_compares(expr: &Expr, value: &dyn Fn(usize) -> Option<Expr>) 
             expr.children(&mut |child| all = all && only_compares(child, value));
             all
         }
-        Expr::Like { expr, pattern, .. } => pattern.max_column().is_none() && only_compares(expr, value),
+        Expr::Like { expr, pattern, .. } => {
+            pattern.max_column().is_none() && only_compares(expr, value)
+        }
         other => other.max_column().is_none() && !other.is_volatile(),
     }
 }
