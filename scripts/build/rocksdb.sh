@@ -42,7 +42,8 @@ src=$(dirname "$manifest")
 
 # The library goes only into programs. -fPIE lets the compiler inline functions and address
 # thread-local variables directly, which -fPIC does not. Nothing reads RocksDB's I/O counters.
-flags=(-std=c++20 -O2 -fPIE -ffunction-sections -fdata-sections
+# A guess at the target of a virtual call could name a function of a file that is left out.
+flags=(-std=c++20 -O2 -fPIE -ffunction-sections -fdata-sections -fno-devirtualize-speculatively
   -DNIOSTATS_CONTEXT -include cstdint -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION
   -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT
   -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT
