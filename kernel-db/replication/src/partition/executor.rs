@@ -24,6 +24,7 @@ mod session_locks;
 mod shipped;
 mod staged;
 mod standing;
+mod vacancy;
 mod validation;
 mod work;
 

@@ -5,11 +5,12 @@ use bytes::Bytes;
 use super::Executor;
 use super::chunks::read_on_snapshot;
 use super::queueing::wait_aside;
+use super::vacancy::Gaps;
 use super::work::Step;
 use crate::partition::overlay::view::span_read;
 use crate::partition::replica::{Now, ReplicaConfig};
 use crate::partition::{Scan, Store};
-use crate::txn::messages::{Answer, COUNT_PREFIX, Read, Rows, Span, WaitPolicy};
+use crate::txn::messages::{Answer, Read, Rows, Span, WaitPolicy};
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::StoreMode;
@@ -19,8 +20,6 @@ use kernel_storage::StateStore;
 /// not filled.
 const PAGE_ROWS_MAX: usize = 4096;
 const PAGE_BYTES_MAX: usize = 1 << 20;
-/// For fewer keys or ranges, a lookup of each is cheaper than a scan that may find nothing out.
-const VACANCY_SPANS_MIN: usize = 32;
 
 /// The rows of one or more ranges.
 #[derive(Default)]
@@ -129,20 +128,17 @@ impl<S: StateStore> Executor<S> {
 
     /// Adds those ranges of `Read::further` that fit as a whole.
     fn add_further(&mut self, read: &Read, page: &mut Page) -> Result<()> {
-        let vacant = if read.limit > 0 {
-            self.vacant(&read.further)?
+        let gaps = if read.limit > 0 {
+            self.gaps_around(&read.further)?
         } else {
-            Vec::new()
+            Gaps::default()
         };
         for range in &read.further {
             if page.rows.len() >= PAGE_ROWS_MAX || page.bytes >= PAGE_BYTES_MAX {
                 break;
             }
             // A scan without room for a row reads nothing, and covers its whole range.
-            let is_vacant = vacant
-                .iter()
-                .any(|all| all.from <= range.from && range.to <= all.to);
-            let limit = if is_vacant { 0 } else { read.limit };
+            let limit = if gaps.covers(range) { 0 } else { read.limit };
             let like = Read {
                 limit,
                 reverse: read.reverse,
@@ -159,27 +155,5 @@ impl<S: StateStore> Executor<S> {
             page.spans.extend(next.spans);
         }
         Ok(())
-    }
-
-    /// Ranges without a row, each around many neighbours in `spans`. A load of new keys then costs
-    /// one lookup for each request.
-    pub(super) fn vacant(&mut self, spans: &[Span]) -> Result<Vec<Span>> {
-        let mut vacant = Vec::new();
-        let index = |span: &Span| span.from.first_chunk::<COUNT_PREFIX>().copied();
-        for of_index in spans.chunk_by(|a, b| index(a) == index(b) && a.from <= b.from) {
-            let ([first, .., last], true) = (of_index, of_index.len() >= VACANCY_SPANS_MIN) else {
-                continue;
-            };
-            let around = Span::range(first.from.clone(), last.end());
-            if !index(first).is_some_and(|index| around.to.starts_with(&index)) {
-                continue;
-            }
-            let mut view = self.overlay.begin();
-            view.set(StoreMode::AcceptHeads(true));
-            let mut rows = Vec::new();
-            view.scan(Scan::forward(&around.from, &around.to, 1, None), &mut rows)?;
-            vacant.extend(rows.is_empty().then_some(around));
-        }
-        Ok(vacant)
     }
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::Executor;
 use super::queueing::{Asker, Patience};
 use super::session_locks::PASSED_BY_RECLAIM;
+use super::vacancy::Gaps;
 use crate::partition::Store;
 use crate::partition::batch::{Held, Rests};
 use crate::partition::change_log;
@@ -314,15 +315,15 @@ impl<S: StateStore> Executor<S> {
         let changed = self.check_since(lock, &spans)?;
         let changes = (changed && lock.lists_changes).then(|| self.changed_rows(lock));
         let mut rows = Vec::with_capacity(lock.keys.len());
-        let vacant = if lock.omits_rows {
-            Vec::new()
+        let gaps = if lock.omits_rows {
+            Gaps::default()
         } else {
-            self.vacant(&spans)?
+            self.gaps_around(&spans)?
         };
         let mut view = self.overlay.begin();
         view.set(StoreMode::AcceptHeads(lock.accepts_heads));
         for (key, skipped) in lock.keys.iter().zip(skipped) {
-            let is_absent = skipped || vacant.iter().any(|range| range.contains(key));
+            let is_absent = skipped || gaps.contains(key);
             let value = if is_absent || lock.omits_rows {
                 None
             } else {
