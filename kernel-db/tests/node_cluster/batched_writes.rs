@@ -183,6 +183,33 @@ async fn a_batch_locks_the_values_that_it_frees_and_no_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn concurrent_refreshes_take_turns_and_commit_no_schema_version() {
+    let tables = "
+        CREATE TABLE t (id int PRIMARY KEY);
+        CREATE MATERIALIZED VIEW m AS SELECT id FROM t;
+        CREATE UNIQUE INDEX ON m (id);
+        INSERT INTO t SELECT generate_series(1, 10000)";
+    let (cluster, client, _) = start(tables).await;
+    let other = cluster.connect(1).await;
+    query(&other, "SET lock_timeout = 100").await;
+    let refresh = "REFRESH MATERIALIZED VIEW CONCURRENTLY m";
+    let version = "SELECT max(schema_version) FROM dbos.partitions";
+    let before = query(&client, version).await;
+    query(&client, "BEGIN READ ONLY").await;
+    assert_eq!(state(&client, refresh).await, "25006");
+    query(&client, "ROLLBACK").await;
+    query(&client, "BEGIN").await;
+    query(&client, refresh).await;
+    assert_eq!(state(&other, refresh).await, "55P03");
+    assert_eq!(query(&other, "SELECT count(*) FROM m").await, "0");
+    query(&other, "SET lock_timeout = 0").await;
+    tokio::join!(query(&other, refresh), query(&client, "COMMIT"));
+    let rows = "SELECT count(*) || ' ' || count(DISTINCT id) FROM m";
+    assert_eq!(query(&other, rows).await, "10000 10000");
+    assert_eq!(query(&client, version).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_concurrent_refresh_writes_only_the_rows_that_differ() {
     let tables = "
         CREATE TABLE t (id int PRIMARY KEY, k int, n numeric);

@@ -48,6 +48,9 @@ pub struct Change<'a> {
     depth: u32,
     /// The statement changes nothing that concerns the writers of a table.
     pub(super) spares_writers: bool,
+    /// The statement needs the checks and locks of a schema change, but changes only rows. It then
+    /// commits no new schema version, for which queries would wait.
+    pub(super) keeps_definitions: bool,
 }
 
 /// Runs the statement and returns its command tag. Notices are left in `ctx`.
@@ -88,6 +91,7 @@ pub(super) fn run(
         text: &plan.text,
         depth,
         spares_writers: false,
+        keeps_definitions: false,
     };
     let (tag, read) = Dependencies::record(&before, || {
         let tag = statement.apply(&mut change)?;
@@ -164,6 +168,7 @@ impl Change<'_> {
             text: "",
             depth: 0,
             spares_writers: false,
+            keeps_definitions: false,
         };
         edit(&mut change)?;
         Ok(change.catalog)
@@ -370,6 +375,9 @@ impl Change<'_> {
                 crate::formats::check(self, object)?;
             }
             self.lock_changed(before.object(oid), oid)?;
+        }
+        if self.keeps_definitions && before.branch.is_none() {
+            return Ok(());
         }
         let is_online = self.is_alone() && tag == "CREATE INDEX" && before.branch.is_none();
         for &oid in changed.iter().filter(|_| !is_online) {

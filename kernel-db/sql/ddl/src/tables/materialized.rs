@@ -93,6 +93,7 @@ pub(crate) fn refresh(change: &mut Change<'_>, refresh: &Refresh) -> Result<()> 
     }
     change.lock_table(&table)?;
     if refresh.concurrently {
+        change.keeps_definitions = true;
         with_query(change, oid, store_difference)?;
     } else {
         empty_table(change, &table);
