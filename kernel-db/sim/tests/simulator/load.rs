@@ -177,11 +177,8 @@ pub fn encode(numbers: &[u64]) -> Bytes {
 }
 
 pub fn decode(bytes: &[u8]) -> Vec<u64> {
-    let chunks = bytes.chunks_exact(8);
-    chunks
-        .filter_map(|chunk| chunk.first_chunk::<8>())
-        .map(|chunk| u64::from_be_bytes(*chunk))
-        .collect()
+    let (chunks, _) = bytes.as_chunks();
+    chunks.iter().copied().map(u64::from_be_bytes).collect()
 }
 
 fn load(store: &mut dyn Store, row: Row) -> Result<Vec<u64>> {

@@ -298,7 +298,7 @@ impl Operation {
         for row in rows {
             let mut statement = self.statement(env, Job::LockInOrder(vec![*row]), false);
             let lock_wait = Duration::from_micros(env.random() % ORDERED_US_MAX);
-            statement.bounds.lock_wait = Some(lock_wait).filter(|_| env.random().is_multiple_of(2));
+            statement.bounds.lock_wait = env.random().is_multiple_of(2).then_some(lock_wait);
             match txn.run(statement, Isolation::ReadCommitted).await {
                 Err(error) if error.sqlstate() == "55P03" => {
                     env.emit(Effect::Count("lock timeouts"))
