@@ -107,6 +107,13 @@ async fn a_statement_beyond_its_memory_spills_or_is_refused() {
             "150000"
         );
     }
+    // A batch plan must give up before the groups' least and greatest values exceed the quota.
+    query(&ann, "SET dbos.batches = on").await;
+    let extremes = "SELECT count(*) FROM (SELECT FROM t GROUP BY -k HAVING max(v) = min(v)) s";
+    for _ in 0..3 {
+        assert_eq!(query(&ann, extremes).await, "150000");
+    }
+    query(&ann, "RESET dbos.batches").await;
     let lines = ann.copy_out("COPY t TO STDOUT").await.unwrap();
     assert_eq!(
         lines

@@ -21,6 +21,15 @@ pub struct Accumulator<'p> {
     lanes: Vec<Lane>,
     /// Empty until a value needs it.
     states: Vec<State>,
+    /// The least or greatest values in `states`.
+    extreme_bytes: usize,
+}
+
+fn extreme_bytes(state: &State) -> usize {
+    match state {
+        State::Extreme(_, best) if !best.is_null() => best.bytes(),
+        _ => 0,
+    }
 }
 
 /// True if the order of the rows cannot change the result, so that parts of it can be merged.
@@ -110,6 +119,7 @@ impl<'p> Accumulator<'p> {
             aggregate,
             lanes: Vec::new(),
             states: Vec::new(),
+            extreme_bytes: 0,
         }
     }
 
@@ -120,10 +130,16 @@ impl<'p> Accumulator<'p> {
         )
     }
 
-    /// A state's own allocations are guessed.
+    /// True if each group may keep a copy of one of its values.
+    pub fn keeps_values(&self) -> bool {
+        matches!(self.aggregate.kind, AggregateKind::Min | AggregateKind::Max)
+    }
+
+    /// The allocations of other states than extremes are guessed.
     pub fn bytes(&self) -> usize {
         let lanes = self.lanes.iter().map(|lane| lane.counts.len());
-        lanes.sum::<usize>() * size_of::<(i128, i64)>() + 2 * size_of_val(&self.states[..])
+        let of_states = 2 * size_of_val(&self.states[..]) + self.extreme_bytes;
+        lanes.sum::<usize>() * size_of::<(i128, i64)>() + of_states
     }
 
     fn lane(&mut self, kind: Kind, count: usize) -> &mut Lane {
@@ -161,7 +177,7 @@ impl<'p> Accumulator<'p> {
             return Ok(());
         }
         let values = &values.expanded(groups.len())?;
-        let is_sum = !matches!(kind, AggregateKind::Min | AggregateKind::Max);
+        let is_sum = !self.keeps_values();
         // A sum of intervals keeps their days apart.
         let has_lane = |of_values: Kind| !is_sum || of_values != Kind::Elapsed;
         if let Some((of_values, ints)) = values.ints().filter(|(kind, _)| has_lane(*kind)) {
@@ -180,7 +196,10 @@ impl<'p> Accumulator<'p> {
         }
         for (at, group) in rows {
             self.states.resize_with(count, || aggregate.start());
-            aggregate.update(&mut self.states[*group as usize], &[values.get(at)])?;
+            let state = &mut self.states[*group as usize];
+            let before = extreme_bytes(state);
+            aggregate.update(state, &[values.get(at)])?;
+            self.extreme_bytes = (self.extreme_bytes + extreme_bytes(state)).saturating_sub(before);
         }
         Ok(())
     }

@@ -112,6 +112,7 @@ struct Grouper<'p> {
 
 impl Sink for Grouper<'_> {
     fn add(&mut self, batch: Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        self.memory.check(self.groups.copied_bytes(&batch))?;
         let before = self.groups.bytes();
         self.groups.add(&batch, ctx)?;
         self.memory

@@ -85,6 +85,20 @@ impl<'p> Groups<'p> {
         self.bytes + self.table.bytes() + self.accumulators.iter().map(of_call).sum::<usize>()
     }
 
+    /// What the least and greatest values may take of `batch`, if each of its rows has a new group.
+    pub fn copied_bytes(&self, batch: &Batch) -> usize {
+        let copies = self
+            .accumulators
+            .iter()
+            .filter(|(own, _)| own.keeps_values());
+        let columns = batch.columns.iter().map(|(_, vector)| vector);
+        let widest = columns
+            .filter(|vector| vector.ints().is_none())
+            .map(Vector::bytes)
+            .max();
+        copies.count() * widest.unwrap_or(0)
+    }
+
     pub fn add(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let evaluated = all_values(self.keys, batch, ctx).and_then(|keys| {
             let args = self
