@@ -26,7 +26,8 @@ impl Gaps {
     /// The gaps around the `rows` that a scan of `range` has returned.
     fn between(range: Span, rows: Vec<(Bytes, Bytes)>) -> Self {
         let has_all_rows = rows.len() < SCAN_ROWS;
-        let (mut gaps, mut from) = (Vec::new(), range.from);
+        let mut gaps = Vec::new();
+        let mut from = range.from;
         for (key, _) in rows {
             let next = Span::key(key.clone()).end();
             gaps.push(Span::range(std::mem::replace(&mut from, next), key));
@@ -106,7 +107,8 @@ mod tests {
 
     #[test]
     fn gaps_hold_exactly_the_scanned_keys_without_a_row() {
-        let (complete, cut) = (gaps_up_to(30), gaps_up_to(150));
+        let complete = gaps_up_to(30);
+        let cut = gaps_up_to(150);
         for n in 0..=255 {
             let is_absent = (1..200).contains(&n) && (n % 3 != 0 || n > 30);
             assert_eq!(complete.contains(&key(n)), is_absent, "{n}");
