@@ -32,6 +32,8 @@ pub enum Format {
     RollbackAmendments,
     /// `Table::irreversible`.
     IrreversibleTables,
+    /// The home slots of databases, tables and sequences, and `Layout::table_move`.
+    HomeSlots,
     /// `Meta::since` in the catalogue.
     RightStarts,
     /// The journal's notes of writes without capture, and of schema changes.
@@ -64,6 +66,7 @@ impl Format {
             Self::TimeoutQuotas => 16,
             Self::RollbackAmendments => 16,
             Self::IrreversibleTables => 16,
+            Self::HomeSlots => 16,
             Self::RightStarts => 16,
             Self::Notes => 16,
             Self::BrinIndexes => 16,

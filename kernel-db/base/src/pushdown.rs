@@ -4,6 +4,7 @@
 //! key range, one bounded *slice* after another. A slice leaves no state behind, so an abandoned
 //! scan needs no cleanup. SQL may also read the replicas on its own node directly.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -47,6 +48,10 @@ pub trait Replica: Send + Sync {
     fn cached_rows(&self, table: u32) -> u64;
     /// An estimate that reads few rows. It includes the table's indexes.
     fn stored_bytes(&self, table: u32) -> u64;
+    /// Consecutive ranges that cover this one, so that all processors can read a large table.
+    fn pieces(&self, from: &Bytes, to: &Bytes) -> Result<Vec<Range<Bytes>>> {
+        Ok(vec![from.clone()..to.clone()])
+    }
 }
 
 /// The rows that a read has visited, and their bound.

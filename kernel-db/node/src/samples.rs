@@ -3,6 +3,7 @@
 use std::future::ready;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::event_loop::loops::Loops;
 use crate::parts::Parts;
@@ -42,8 +43,11 @@ pub fn end_second(parts: &Parts) -> LoopSecond {
     let groups = event_loop.groups();
     let partitions = groups.keys().filter(|group| **group != SYSTEM);
     let replicas = partitions.filter_map(|group| event_loop.status(*group));
+    let mut usage = parts.counter.usage.borrow_mut();
+    let busy = event_loop.activity().busy_time();
+    usage.utilisation.end_second(Instant::now(), busy);
     LoopSecond {
-        statements: parts.counter.usage.borrow_mut().end_second(),
+        statements: usage.end_second(),
         replicas: replicas.collect(),
     }
 }

@@ -17,7 +17,7 @@ use kernel_base::sequence::Drawn;
 use kernel_sql_syntax::ddl::namespace::{COMMIT_ACTIONS, DISCARD_TEMP};
 use kernel_sql_types::scope::Actor;
 use kernel_sql_types::settings::{
-    AS_OF, IS_SUPERUSER, ROLE, SESSION_AUTHORIZATION, TEMPORARY, WITH_COMMIT_ACTIONS, check,
+    AS_OF, IS_SUPERUSER, LAYOUT, ROLE, SESSION_AUTHORIZATION, TEMPORARY, WITH_COMMIT_ACTIONS, check,
 };
 
 impl Reader {
@@ -60,7 +60,9 @@ impl Reader {
 
     /// Runs the collected statements before a SET that could change their results.
     pub(super) async fn before_setting(&mut self, name: &str) -> Result<()> {
-        if name.starts_with("dbos.") && name != AS_OF || name.ends_with("_timeout") {
+        if name.starts_with("dbos.") && ![AS_OF, LAYOUT].contains(&name)
+            || name.ends_with("_timeout")
+        {
             return Ok(());
         }
         self.run_under_this_context().await

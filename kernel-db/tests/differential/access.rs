@@ -8,7 +8,7 @@ use crate::{Pair, script};
 
 #[test]
 fn access_scripts_end_as_on_postgresql() {
-    let mut pair = Pair::new(Server::start(4));
+    let mut pair = Pair::new(Server::start(4)).with_variant("in a home", Server::start_in_home(4));
     for script in script::all("access") {
         pair.run_all(&script.name, &script.statements);
         pair.run(&script.name, "DISCARD ALL", None);

@@ -45,8 +45,6 @@ trait Side {
 struct Variant {
     name: &'static str,
     kernel: Box<dyn Side>,
-    /// Whether it runs the current script.
-    is_active: bool,
 }
 
 /// Runs statements on both sides and collects what differs.
@@ -73,7 +71,6 @@ impl Pair {
         self.variants.push(Variant {
             name,
             kernel: Box::new(kernel),
-            is_active: true,
         });
         self
     }
@@ -81,7 +78,7 @@ impl Pair {
     /// An empty database on both sides.
     fn reset(&mut self) {
         self.kernel.reset();
-        for variant in self.variants.iter_mut().filter(|variant| variant.is_active) {
+        for variant in &mut self.variants {
             variant.kernel.reset();
         }
         self.postgres.reset();
@@ -91,7 +88,7 @@ impl Pair {
         self.statements += 1;
         let ordered = outcome::is_ordered(sql);
         let mut outcomes = vec![(from.to_owned(), self.kernel.run(sql))];
-        for variant in self.variants.iter_mut().filter(|variant| variant.is_active) {
+        for variant in &mut self.variants {
             outcomes.push((format!("{from}, {}", variant.name), variant.kernel.run(sql)));
         }
         let postgres = self.postgres.run(sql).normalised(ordered);
@@ -156,35 +153,31 @@ fn with_row_and_batch_plans() -> Pair {
 
 #[test]
 fn hand_written_statements_before_p_end_as_on_postgresql() {
-    hand_written(|name| name < "p", 4);
+    hand_written(|name| name < "p", false);
 }
 
 #[test]
 fn hand_written_statements_from_p_end_as_on_postgresql() {
-    hand_written(|name| name >= "p", 4);
+    hand_written(|name| name >= "p", false);
 }
 
 #[test]
 #[ignore = "long tier"]
 fn long_hand_written_statements_end_as_on_postgresql() {
-    hand_written(|_| true, 1);
+    hand_written(|_| true, true);
 }
 
 /// Runs the chosen scripts in this process, and through a node's sockets, gateway, log and state
-/// store. The node with one partition runs only every `step`-th script, and those of sequences.
-fn hand_written(is_chosen: fn(&str) -> bool, step: usize) {
-    const ONE: &str = "over one partition";
-    const FOUR: &str = "over four partitions";
+/// store in both layouts.
+fn hand_written(is_chosen: fn(&str) -> bool, is_long: bool) {
     let mut pair = with_row_and_batch_plans()
-        .with_variant(ONE, Server::start(1))
-        .with_variant(FOUR, Server::start(4));
+        .with_variant("in a home", Server::start_in_home(4))
+        .with_variant("over four partitions", Server::start(4));
+    if is_long {
+        pair = pair.with_variant("over one partition", Server::start(1));
+    }
     let scripts = script::all("sql").into_iter();
-    for (number, script) in scripts.filter(|s| is_chosen(&s.name)).enumerate() {
-        // With one partition, a leader takes the values that the gateway takes with four.
-        let needs_one = script.name.starts_with("sequence");
-        for variant in &mut pair.variants {
-            variant.is_active = variant.name != ONE || needs_one || number % step == 0;
-        }
+    for script in scripts.filter(|s| is_chosen(&s.name)) {
         pair.reset();
         pair.run_all(&script.name, &script.statements);
     }

@@ -32,7 +32,7 @@ pub struct Server {
 }
 
 pub struct Node {
-    _process: NodeProcesses,
+    process: NodeProcesses,
     pub client: Client,
 }
 
@@ -46,6 +46,30 @@ impl Server {
         let node = runtime.block_on(start(partitions));
         Self { runtime, node }
     }
+
+    /// Its statements run in [`HOME`].
+    pub fn start_in_home(partitions: u32) -> Self {
+        let mut server = Self::start(partitions);
+        let client = server.runtime.block_on(create_home(&server.node.process));
+        server.node.client = client;
+        server
+    }
+}
+
+/// A database whose tables live in one partition. That is not partition 0, which would hide a slot
+/// that is 0 by mistake. The tables of the database `dbos` are spread.
+pub const HOME: &str = "home";
+
+/// Creates [`HOME`], and connects to it.
+pub async fn create_home(cluster: &NodeProcesses) -> Client {
+    let admin = cluster.connect(1).await;
+    let behind = "SELECT count(*) FROM dbos.versions WHERE active < newest";
+    testkit::sql::eventually(&admin, behind, |count| count == "0").await;
+    for name in ["in_partition_0", HOME] {
+        testkit::sql::query(&admin, &format!("CREATE DATABASE {name}")).await;
+    }
+    let address = cluster.configs().sql(1);
+    testkit::sql::connect(&format!("postgres://dbos@{address}/{HOME}")).await
 }
 
 impl Side for Server {
@@ -65,8 +89,5 @@ pub async fn start(partitions: u32) -> Node {
     process.spawn(1);
     let client = process.connect(1).await;
     process.ready(&client).await;
-    Node {
-        _process: process,
-        client,
-    }
+    Node { process, client }
 }

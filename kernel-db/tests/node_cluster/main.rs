@@ -26,6 +26,7 @@ mod large_reads;
 mod large_values;
 mod large_writes;
 mod later_rights;
+mod layouts;
 mod life;
 mod locks;
 mod long_statements;

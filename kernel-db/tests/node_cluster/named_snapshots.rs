@@ -46,7 +46,7 @@ async fn run(client: &Client, script: &str) {
     }
 }
 
-async fn create(client: &Client, name: &str, seconds: Option<i64>) -> Result<i64, String> {
+pub async fn create(client: &Client, name: &str, seconds: Option<i64>) -> Result<i64, String> {
     let row = (client.query_one("SNAPSHOT CREATE $1, $2", &[&name, &seconds])).await;
     let code = |error: tokio_postgres::Error| error.code().unwrap().code().to_owned();
     row.map(|row| row.get(0)).map_err(code)

@@ -29,6 +29,8 @@ const UNCHECKED_BODIES: &str = "SET LOCAL check_function_bodies = off;\n";
 /// A service keeps its users' rights in rows, which have their own past. Its new grants, policies and
 /// procedures must therefore not close the older snapshots.
 const UNDATED_RIGHTS: &str = "SET LOCAL dbos_rights.undated = on;\n";
+/// A service has chosen its partition keys, and its client routes by them.
+const SPREAD_TABLES: &str = "SET LOCAL dbos.layout = spread;\n";
 const DEFINITION: &str = "CREATE OR REPLACE FUNCTION ";
 /// The objects whose names are in `$1`: the name, the schema, and whether the search path finds it.
 const TABLES: &str = "SELECT relname::text, \
@@ -149,7 +151,9 @@ impl Service {
 
     /// Runs definitions of a service in one transaction.
     pub async fn load(client: &Client, sql: &str) -> Result<()> {
-        client.script(&format!("{UNDATED_RIGHTS}{sql}")).await
+        client
+            .script(&format!("{UNDATED_RIGHTS}{SPREAD_TABLES}{sql}"))
+            .await
     }
 
     /// Fails with 42P01 unless all tables of the service exist. It needs no privilege on them.

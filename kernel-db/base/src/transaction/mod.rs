@@ -157,6 +157,15 @@ impl Budget {
         }
     }
 
+    /// Leaves at most `steps` to work on an event loop.
+    pub fn shorten(&mut self, steps: u64) {
+        if self.cancel.is_none() {
+            let taken = self.left.saturating_sub(steps);
+            self.left -= taken;
+            self.given -= taken;
+        }
+    }
+
     /// Steps used so far.
     pub fn used(&self) -> u64 {
         self.given - self.left

@@ -26,7 +26,8 @@ struct Sample {
     slot: Slot,
     weight: u64,
     key: [u8; KEY_BYTES_MAX],
-    key_bytes: usize,
+    /// None for a table with a home.
+    key_bytes: Option<usize>,
     is_cut: bool,
 }
 
@@ -34,7 +35,8 @@ pub struct HotKey {
     /// The oid of the function or the table.
     pub subject: u32,
     pub slot: Slot,
-    pub key: String,
+    /// None for a table with a home.
+    pub key: Option<String>,
     pub calls_per_s: f64,
 }
 
@@ -43,6 +45,8 @@ pub struct HotKeys {
     /// The completed seconds, oldest first.
     window: VecDeque<Vec<Sample>>,
     current: Vec<Sample>,
+    /// The statements of each second of the window, also those without a sample.
+    totals: VecDeque<u64>,
     /// Statements and samples of the current second.
     seen: u64,
     taken: u64,
@@ -90,14 +94,34 @@ impl HotKeys {
             slot: codec::slot(key),
             weight: self.gap + 1,
             key: [0; KEY_BYTES_MAX],
-            key_bytes: kept.len(),
+            key_bytes: Some(kept.len()),
             is_cut: kept.len() < text.len(),
         };
         sample.key[..kept.len()].copy_from_slice(kept.as_bytes());
         self.current.push(sample);
     }
 
+    pub(super) fn add_home(&mut self, subject: u32, slot: Slot) {
+        self.current.push(Sample {
+            subject,
+            slot,
+            weight: self.gap + 1,
+            key: [0; KEY_BYTES_MAX],
+            key_bytes: None,
+            is_cut: false,
+        });
+    }
+
+    /// The rate of all statements on tables and functions in the window.
+    pub fn calls_per_s(&self) -> f64 {
+        self.totals.iter().sum::<u64>() as f64 / self.totals.len().max(1) as f64
+    }
+
     pub(super) fn end_second(&mut self) {
+        if self.totals.len() == WINDOW_S {
+            self.totals.pop_front();
+        }
+        self.totals.push_back(self.seen);
         let mut reused = match self.window.len() {
             WINDOW_S => self.window.pop_front().unwrap_or_default(),
             _ => Vec::new(),
@@ -114,7 +138,10 @@ impl HotKeys {
     pub fn hottest(&self) -> Vec<HotKey> {
         let mut sums: BTreeMap<_, (u64, u64)> = BTreeMap::new();
         for sample in self.window.iter().flatten() {
-            let key = (&sample.key[..sample.key_bytes], sample.is_cut);
+            let key = (
+                sample.key_bytes.map(|bytes| &sample.key[..bytes]),
+                sample.is_cut,
+            );
             let (hits, calls) = sums.entry((sample.slot, sample.subject, key)).or_default();
             *hits += 1;
             *calls += sample.weight;
@@ -128,7 +155,9 @@ impl HotKeys {
             .map(|((slot, subject, (key, is_cut)), (_, calls))| HotKey {
                 subject,
                 slot,
-                key: String::from_utf8_lossy(key).into_owned() + if is_cut { "…" } else { "" },
+                key: key.map(|key| {
+                    String::from_utf8_lossy(key).into_owned() + if is_cut { "…" } else { "" }
+                }),
                 calls_per_s: calls as f64 / self.window.len() as f64,
             })
             .collect()
@@ -153,7 +182,7 @@ mod tests {
             keys.end_second();
         }
         let hottest = keys.hottest();
-        assert_eq!(hottest[0].key, "-1");
+        assert_eq!(hottest[0].key.as_deref(), Some("-1"));
         assert!((8_000.0..12_000.0).contains(&hottest[0].calls_per_s));
         assert!(hottest[1..].iter().all(|other| other.calls_per_s < 1.0));
         (0..WINDOW_S).for_each(|_| keys.end_second());
@@ -165,6 +194,6 @@ mod tests {
         let mut keys = HotKeys::default();
         keys.add(7, &Value::text("日".repeat(1000)));
         keys.end_second();
-        assert_eq!(keys.hottest()[0].key, "日".repeat(21) + "…");
+        assert_eq!(keys.hottest()[0].key, Some("日".repeat(21) + "…"));
     }
 }

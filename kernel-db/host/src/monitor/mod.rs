@@ -26,6 +26,7 @@ mod recorder;
 mod samples;
 mod statements;
 mod usage;
+mod utilisation;
 pub mod vitals;
 
 pub use events::{Event, EventKind};

@@ -4,6 +4,7 @@ use super::histogram::Histogram;
 use super::hot_keys::HotKeys;
 use super::procedures::Procedures;
 use super::statements::{StatementKey, Statements};
+use super::utilisation::Utilisation;
 use kernel_sql::Value;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::prepare::Prepared;
@@ -36,6 +37,7 @@ pub struct Usage {
     pub procedures: Procedures,
     pub statements: Statements,
     pub hot_keys: HotKeys,
+    pub utilisation: Utilisation,
 }
 
 impl Usage {
@@ -52,9 +54,12 @@ impl Usage {
         if let Subject::Function(oid) = subject {
             self.procedures.count(oid, statement);
         }
-        if self.hot_keys.takes_next()
-            && let Some(key) = statement.prepared.partition_key(statement.params)
-        {
+        if !self.hot_keys.takes_next() {
+            return;
+        }
+        if let Some(home) = statement.prepared.home() {
+            self.hot_keys.add_home(subject.oid(), home);
+        } else if let Some(key) = statement.prepared.partition_key(statement.params) {
             self.hot_keys.add(subject.oid(), &key);
         }
     }

@@ -9,10 +9,15 @@ use tokio::sync::Notify;
 
 use super::EventLoop;
 
+/// A look that takes less has found no work.
+const IDLE_LOOK_MAX: Duration = Duration::from_micros(5);
+
 /// When the event loop last did something.
 pub struct Activity {
     last: Cell<Instant>,
     began: Notify,
+    /// The time of all looks that found no work.
+    polled: Cell<Duration>,
 }
 
 impl Default for Activity {
@@ -20,11 +25,19 @@ impl Default for Activity {
         Self {
             last: Cell::new(Instant::now()),
             began: Notify::new(),
+            polled: Cell::default(),
         }
     }
 }
 
 impl Activity {
+    /// The time since its start in which this thread's runtime had work.
+    pub fn busy_time(&self) -> Duration {
+        let metrics = tokio::runtime::Handle::current().metrics();
+        let awake = metrics.worker_total_busy_duration(0);
+        awake.saturating_sub(self.polled.get())
+    }
+
     pub fn note(&self) {
         self.last.set(Instant::now());
         self.began.notify_one();
@@ -42,8 +55,16 @@ pub async fn keep_looking(event_loop: Rc<EventLoop>, time: Duration) {
         let permit = alone
             .then(|| event_loop.loops().pollers.try_acquire().ok())
             .flatten();
-        while permit.is_some() && activity.last.get().elapsed() < time {
+        if permit.is_none() {
+            continue;
+        }
+        let mut now = Instant::now();
+        while now - activity.last.get() < time {
             tokio::task::yield_now().await;
+            let before = std::mem::replace(&mut now, Instant::now());
+            if now - before < IDLE_LOOK_MAX {
+                activity.polled.update(|polled| polled + (now - before));
+            }
         }
     }
 }

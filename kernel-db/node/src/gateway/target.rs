@@ -105,7 +105,10 @@ impl Gateway {
     /// True if an event loop would give the statement up.
     #[inline]
     pub(super) fn is_long(&self, plan: &CachedPlan) -> bool {
-        plan.prepared.is_large || plan.prepared.cost.steps() > self.config.run_limit_steps
+        let prepared = &plan.prepared;
+        prepared.is_large
+            || prepared.cost.steps() > self.config.run_limit_steps
+            || !prepared.cost.is_short() && prepared.reads_home()
     }
 
     fn is_long_read(&self, plans: &[Arc<CachedPlan>]) -> bool {
@@ -139,7 +142,9 @@ impl Gateway {
 
 /// Needs no locks: it may see a snapshot, as reads of several partitions do.
 pub(super) fn is_plain_read(plans: &[Arc<CachedPlan>]) -> bool {
-    plans.iter().all(|plan| plan.prepared.is_plain_read)
+    plans
+        .iter()
+        .all(|plan| plan.prepared.is_plain_read || plan.prepared.reads_home())
 }
 
 /// True if the statements of one partition cannot run at its leader. The leader takes no locks one

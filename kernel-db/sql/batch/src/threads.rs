@@ -105,13 +105,39 @@ pub trait Sink: Send {
     }
 }
 
+/// A key range of one replica, which one thread at a time reads.
+struct Cursor<'w> {
+    replica: &'w dyn Replica,
+    /// The key of its next rows.
+    next: Mutex<Option<Bytes>>,
+    to: Bytes,
+}
+
+impl LocalScan {
+    /// One cursor for each replica. A lone replica has several, so that the threads can share it.
+    fn cursors(&self) -> Result<Vec<Cursor<'_>>> {
+        let mut cursors = Vec::new();
+        for replica in &self.replicas {
+            let pieces = match self.replicas.len() {
+                1 => replica.pieces(&self.from, &self.to)?,
+                _ => vec![self.from.clone()..self.to.clone()],
+            };
+            cursors.extend(pieces.into_iter().map(|piece| Cursor {
+                replica: &**replica,
+                next: Mutex::new(Some(piece.start)),
+                to: piece.end,
+            }));
+        }
+        Ok(cursors)
+    }
+}
+
 /// What the threads of a pipeline share.
 struct Work<'w> {
     stages: &'w [Stage<'w>],
     batches: Mutex<Vec<Batch>>,
     scan: Option<&'w LocalScan>,
-    /// For each replica, the key of its next rows.
-    cursors: Vec<Mutex<Option<Bytes>>>,
+    cursors: Vec<Cursor<'w>>,
     postponed: Mutex<Postponed>,
     /// Those that the stages have got.
     rows: AtomicU64,
@@ -126,12 +152,11 @@ pub fn run<S: Sink>(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<S>> {
     let scan = source.scan.as_ref();
-    let starts = scan.iter().flat_map(|s| s.replicas.iter().map(|_| &s.from));
     let work = Work {
         stages,
         batches: Mutex::new(source.batches.iter().flat_map(pieces).rev().collect()),
         scan,
-        cursors: starts.map(|from| Mutex::new(Some(from.clone()))).collect(),
+        cursors: scan.map_or(Ok(Vec::new()), LocalScan::cursors)?,
         postponed: Mutex::default(),
         rows: AtomicU64::new(0),
         has_failed: AtomicBool::new(false),
@@ -280,7 +305,7 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Takes batches until there are none. Each thread begins with another replica, so that they seldom
+    /// Takes batches until there are none. Each thread begins with another cursor, so that they seldom
     /// wait for each other's reads. `before` runs ahead of the work on each batch.
     fn drain(
         &self,
@@ -297,23 +322,24 @@ impl Work<'_> {
         let Some(scan) = self.scan.filter(|scan| !scan.replicas.is_empty()) else {
             return Ok(());
         };
-        let count = scan.replicas.len();
-        // Odd threads go backwards, so that two threads meet only in their last replica.
+        let count = self.cursors.len();
+        // Odd threads go backwards, so that two threads meet only in their last cursor.
         let step = if thread.is_multiple_of(2) {
             1
         } else {
             count - 1
         };
         for at in (0..count).map(|at| (thread / 2 * 2 + (at + thread % 2) * step) % count) {
-            let reader = TableReader::new(&*scan.replicas[at], &scan.columns, 0);
+            let Cursor { replica, next, to } = &self.cursors[at];
+            let reader = TableReader::new(*replica, &scan.columns, 0);
             let mut reader = reader.cached(&scan.from)?;
             loop {
-                let mut cursor = (self.cursors[at].lock()).unwrap_or_else(PoisonError::into_inner);
+                let mut cursor = next.lock().unwrap_or_else(PoisonError::into_inner);
                 let Some(from) = cursor.take().filter(|_| goes_on()) else {
                     break;
                 };
                 let group;
-                (group, *cursor) = reader.read(&from, &scan.to, ROW_GROUP_ROWS)?;
+                (group, *cursor) = reader.read(&from, to, ROW_GROUP_ROWS)?;
                 drop(cursor);
                 if let Some(quota) = &scan.quota {
                     quota.charge(group.rows() as u64)?;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::schema::{Copies, copy_of};
+use kernel_base::branch::table_of;
 use kernel_base::error::Result;
 use kernel_base::transaction::{RowWrite, Scan, Slot, Store};
 use kernel_sql_engine::catalog::{Catalog, Table};
@@ -46,9 +47,11 @@ impl<'s> Buffer<'s> {
         let mut changes = Vec::new();
         for (key, value) in self.writes {
             let old = self.store.get(&key, None)?;
-            if old != value {
+            if old != value
+                && let Some(table) = catalog.table_by_id(table_of(&key))
+            {
                 let known = value.as_deref().or(old.as_deref());
-                let placed = copy_of(catalog, &in_place, &key, known)?;
+                let placed = copy_of(table, &in_place, &key, known)?;
                 changes.extend(placed.map(|(key, slot)| (key, slot, value)));
             }
         }

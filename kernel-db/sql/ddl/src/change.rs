@@ -69,6 +69,7 @@ pub(super) fn run(
     let Some(access) = ctx.schema_access.as_deref_mut() else {
         return Err(Error::unsupported("DDL in this position"));
     };
+    access.awaits_move = None;
     let mut catalog = Catalog::clone(&before);
     let mut scope = with_temporary_schema(&plan.scope, ctx.env);
     if !plan.has_query {
@@ -183,6 +184,15 @@ impl Change<'_> {
         self.access.key_index_build
     }
 
+    pub(super) fn may_await_move(&self) -> bool {
+        self.is_alone() && self.access.may_await_move
+    }
+
+    /// Asks the gateway to run the statement again when the move that is under way has ended.
+    pub(super) fn await_move(&mut self, table: &Table) {
+        self.access.awaits_move = Some(table.id);
+    }
+
     /// 25001 unless the statement, named `what`, is the whole transaction.
     pub fn require_alone(&self, what: &str) -> Result<()> {
         let place = match self.depth {
@@ -272,6 +282,11 @@ impl Change<'_> {
     /// True if all nodes read the format.
     pub(super) fn may_write(&self, format: Format) -> bool {
         format.is_writable(self.access.protocol)
+    }
+
+    /// See [`SchemaAccess::led_here`].
+    pub(super) fn is_led_here(&self, partition: u32) -> bool {
+        self.access.led_here.contains(&partition)
     }
 
     pub(super) fn is_read_only(&self) -> bool {
@@ -418,7 +433,8 @@ impl Change<'_> {
             let series = |own: &Sequence| (own.id, own.increment, own.min, own.max, own.cycle);
             let new = new.as_ref().and_then(Object::as_sequence);
             if new.is_none_or(|new| series(new) != series(old)) {
-                self.access.want(Lock::Sequence(old.id), Mode::Exclusive);
+                self.access
+                    .want(Lock::Sequence(old.id, old.slot()), Mode::Exclusive);
             }
         }
         match old

@@ -103,6 +103,8 @@ pub struct Prepared {
     pub(super) snapshot: Option<Tables>,
     pub(super) variants: Option<Box<crate::variants::Variants>>,
     pub(super) routing: Routing,
+    /// It uses a table with a home.
+    pub(super) has_home: bool,
     pub(super) writes: bool,
     /// The time of AS OF SYSTEM TIME.
     pub(super) as_of: Option<Expr>,

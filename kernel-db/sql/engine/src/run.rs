@@ -23,7 +23,7 @@ use crate::schema::SchemaAccess;
 use crate::transaction::{Outcomes, after_notices, check_version};
 use kernel_base::context::SettingChange;
 use kernel_base::error::{Notice, Result};
-use kernel_base::transaction::{Store, TxnEnv};
+use kernel_base::transaction::{SHORT_STEPS_MAX, Store, TxnEnv};
 
 /// A plan with its parameters.
 pub type BoundPlan = (Arc<Prepared>, Vec<Value>);
@@ -104,6 +104,13 @@ impl<'a> Run<'a> {
             let mut plans = statements.iter();
             plans.any(|(plan, _)| plan.dependencies.contains(key))
         })?;
+        if statements.iter().any(|(plan, _)| plan.has_home) {
+            // A holder takes a lease's partition from the row's key, so it would miss the recall.
+            self.env.lease = None;
+            if statements.iter().all(|(plan, _)| plan.reads_home()) {
+                self.env.budget.shorten(SHORT_STEPS_MAX);
+            }
+        }
         self.enter(|ctx| match statements {
             [(plan, params)] if plan.can_run_first() => run_to_reply(plan, params, ctx),
             _ => run_all(statements, ctx).map(|results| Outcomes::encode(&results)),

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | at most [`SHORT_STEPS_MAX`] | may stay on the event loop, also over several partitions |
 //! | more, in an aggregate of one range of keys | gets a snapshot and a batch plan |
+//! | more, in a read of a table with a home | gets a snapshot, as it would if the table were spread |
 //! | more than the event loop's limit | starts on a thread |
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -60,6 +61,13 @@ impl Prepared {
             && self.cost.is_short()
             && !(self.writes() || self.is_dynamic() || self.is_large);
         (suits && self.kind != Kind::Explain).then_some(&self.cost.overlays)
+    }
+
+    /// True if it only reads, and uses a table with a home. The leader runs such a statement for at
+    /// most [`SHORT_STEPS_MAX`], because a snapshot has the column cache and all processors.
+    #[inline]
+    pub fn reads_home(&self) -> bool {
+        self.has_home && !self.writes() && !self.may_wait()
     }
 
     /// True if a batch plan will probably be faster than the row executor.

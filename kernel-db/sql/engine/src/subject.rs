@@ -8,6 +8,7 @@ use crate::catalog::Flag;
 use crate::exec::eval_pure;
 use crate::plan::{Expr, Plan, Query, QueryBody, Routing, Site, Source, Step};
 use crate::prepare::{Prepared, Route};
+use kernel_base::transaction::Slot;
 
 /// An object of the catalogue, by its `Meta::oid`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +41,11 @@ impl Prepared {
         self.dependencies.has(Flag::WAITS)
     }
 
+    /// The home of the tables that it uses, if they have one.
+    pub fn home(&self) -> Option<Slot> {
+        self.routing.home()
+    }
+
     /// The partition key under these parameters, if the statement touches only one slot.
     pub fn partition_key<'a>(&'a self, params: &'a [Value]) -> Option<Cow<'a, Value>> {
         let (Routing::Sites(sites), Ok(Route::Slot(_))) = (&self.routing, self.route(params))
@@ -52,7 +58,7 @@ impl Prepared {
             Site::Key(expr) => eval_pure(expr, params).ok().map(Cow::Owned),
             _ => None,
         });
-        key.filter(|key| !key.is_null())
+        key.filter(|key| !key.is_null() && !self.has_home)
     }
 }
 

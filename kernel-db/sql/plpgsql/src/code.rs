@@ -4,6 +4,7 @@ use super::compile::{LateBody, LateProgram};
 use super::field::Field;
 use super::scope::Variable;
 use kernel_base::error::Error;
+use kernel_sql_engine::plan::HomeSlots;
 use kernel_sql_engine::prepare::{Prepared, PreparedExpr};
 use kernel_sql_syntax::plpgsql::ast::{Condition, Level, Motion};
 use kernel_sql_types::{DataType, Value};
@@ -24,6 +25,7 @@ pub struct Program {
     /// In the place of `body`, for a procedure that is compiled as it runs.
     pub late: Option<Box<LateProgram>>,
     pub partition_param: Option<usize>,
+    pub home_slots: HomeSlots,
     pub may_leave: bool,
     pub touches_tables: bool,
     pub writes: bool,

@@ -86,10 +86,17 @@ fn check(seeds: Range<u64>) {
     let postgres = testkit::postgres(&[("timezone", "UTC")]);
     let mut oracle = Connections::open(|| Session::of_postgres(postgres.port()), &setup);
     let clusters = PARTITIONS.map(|partitions| start((1, partitions)));
-    let mut nodes = clusters.each_ref().map(|cluster| {
+    let mut nodes = Vec::new();
+    for (cluster, partitions) in clusters.iter().zip(PARTITIONS) {
         let port = cluster.configs().sql(1).port();
-        Connections::open(|| Session::of_node(port), &setup)
-    });
+        for database in crate::writes::databases(partitions) {
+            let connections = Connections::open(|| Session::of_node(port, database), &setup);
+            nodes.push((
+                format!("{database}, on {partitions} partitions"),
+                connections,
+            ));
+        }
+    }
     let seeds = chosen_seeds().unwrap_or(seeds);
     let mut failed = Vec::new();
     let mut without_errors = 0;
@@ -130,7 +137,7 @@ fn check(seeds: Range<u64>) {
 }
 
 fn first_difference(
-    nodes: &mut [Connections],
+    nodes: &mut [(String, Connections)],
     script: &str,
     expected: &[Responses],
 ) -> Option<String> {
@@ -138,13 +145,13 @@ fn first_difference(
     if script.contains(MODE_MARK) {
         forms.push(("statement by statement", script.replace(MODE_MARK, DYNAMIC)));
     }
-    for (node, partitions) in nodes.iter_mut().zip(PARTITIONS) {
+    for (place, node) in nodes {
         for (mode, script) in &forms {
             let found = node.run(script);
             let mut all = steps(script).zip(found.iter().zip(expected));
             if let Some((step, (here, there))) = all.find(|(_, (a, b))| a.lines != b.lines) {
                 return Some(format!(
-                    "on {partitions} partitions, {mode}:\n{step}\n  node:       {}\n  PostgreSQL: {}",
+                    "in {place}, {mode}:\n{step}\n  node:       {}\n  PostgreSQL: {}",
                     summary(here, there),
                     summary(there, here)
                 ));

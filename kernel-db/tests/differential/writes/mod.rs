@@ -23,6 +23,8 @@ use grammar::Grammar;
 use session::{Responses, Session};
 use testkit::{Configs, NodeProcesses, Program};
 
+use crate::server::{HOME, create_home};
+
 const SHORT_SEEDS: Range<u64> = 0..40;
 const LONG_SEEDS: Range<u64> = 1000..5000;
 /// Failed seeds whose scripts are printed.
@@ -76,8 +78,20 @@ pub fn start((nodes, partitions): (u64, u32)) -> NodeProcesses {
     cluster.spawn_all();
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build().expect("a runtime");
-    runtime.block_on(async { cluster.ready(&cluster.connect(1).await).await });
+    runtime.block_on(async {
+        cluster.ready(&cluster.connect(1).await).await;
+        create_home(&cluster).await;
+    });
     cluster
+}
+
+/// One database for each layout that differs in a cluster of so many partitions.
+pub fn databases(partitions: u32) -> &'static [&'static str] {
+    if partitions == 1 {
+        &["dbos"]
+    } else {
+        &["dbos", HOME]
+    }
 }
 
 pub fn chosen_seeds() -> Option<Range<u64>> {
@@ -112,12 +126,16 @@ fn check(grammar: &str, seeds: Range<u64>) {
         report_progress(&seeds, seed, failed.len());
         let layout = layout(seed);
         let cluster = clusters.entry(layout).or_insert_with(|| start(layout));
-        let node = Session::of_node(cluster.configs().sql(1).port());
-        let oracle = Session::of_postgres(postgres.port());
-        let Err(failure) = tally.compare(&grammar.script(seed), node, oracle) else {
+        let compare = |database: &&'static str| {
+            let node = Session::of_node(cluster.configs().sql(1).port(), database);
+            let oracle = Session::of_postgres(postgres.port());
+            let compared = tally.compare(&grammar.script(seed), node, oracle);
+            Some((*database, compared.err()?))
+        };
+        let Some((database, failure)) = databases(layout.1).iter().find_map(compare) else {
             continue;
         };
-        eprintln!("SEED={seed} on (nodes, partitions) = {layout:?}:");
+        eprintln!("SEED={seed} in {database}, on (nodes, partitions) = {layout:?}:");
         if failed.len() < SHOWN_MAX {
             eprintln!("{}\n-- The last step differs:", failure.script);
         }

@@ -28,16 +28,16 @@ pub struct Session {
 }
 
 impl Session {
-    pub fn of_node(port: u16) -> Self {
-        Self::connect(port, "dbos", true)
+    pub fn of_node(port: u16, database: &str) -> Self {
+        Self::connect(port, "dbos", database, true)
     }
 
     pub fn of_postgres(port: u16) -> Self {
-        Self::connect(port, "postgres", false)
+        Self::connect(port, "postgres", "postgres", false)
     }
 
-    fn connect(port: u16, name: &str, is_node: bool) -> Self {
-        let client = Client::connect_with(port, &[("user", name), ("database", name)]);
+    fn connect(port: u16, user: &str, database: &str, is_node: bool) -> Self {
+        let client = Client::connect_with(port, &[("user", user), ("database", database)]);
         client.socket.set_read_timeout(Some(2 * PATIENCE)).unwrap();
         Self { client, is_node }
     }

@@ -10,7 +10,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
 use super::Backups;
-use crate::admin::repartition::check_not_growing;
+use crate::admin::repartition::check_no_copy;
 use crate::admin::steps::{invalid, on_thread};
 use crate::cluster::MaintenanceWork;
 use crate::protocol::maintain;
@@ -38,7 +38,7 @@ impl Backups {
         if backup.len() > BACKUP_ID_BYTES_MAX || !backup.bytes().all(|b| b.is_ascii_hexdigit()) {
             return Err(invalid("backup id"));
         }
-        check_not_growing(&self.schema.catalog())?;
+        check_no_copy(&self.schema.catalog())?;
         let catalog = self.schema.catalog();
         match catalog.restore() {
             Some(restore) if restore.backup == backup => return Ok(restore.finished),

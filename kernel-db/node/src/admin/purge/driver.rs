@@ -13,7 +13,7 @@ use super::Purges;
 use super::local::{Goal, Request, Verdict};
 use super::{NodeReport, PurgeWork, Report};
 use crate::admin::membership::absence_fix;
-use crate::admin::repartition::check_not_growing;
+use crate::admin::repartition::check_no_copy;
 use crate::cluster::{Kept, MaintenanceWork};
 use crate::protocol::{SnapshotAt, answer, call, maintain};
 use kernel_base::error::{Error, Result};
@@ -155,7 +155,7 @@ impl Driver {
         }
     }
 
-    /// Waits for the end of a repartitioning, whose copies and change logs may hold old values.
+    /// Waits for the end of a move of rows, whose copies and change logs may hold old values.
     async fn list_garbage(&self) -> Vec<Garbage> {
         let list = || async {
             let Purges {
@@ -163,7 +163,7 @@ impl Driver {
             } = &*self.purges;
             schema.refresh(deadline()).await?;
             let known = schema.catalog();
-            check_not_growing(&known)?;
+            check_no_copy(&known)?;
             let garbage = schema.list_garbage(deadline()).await?;
             // These deletions make history, so they come before the stamp.
             for seen in snapshots

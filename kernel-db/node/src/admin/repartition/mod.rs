@@ -1,21 +1,27 @@
-//! `dbos cluster repartition`: more partitions for a running cluster.
+//! Moves rows between partitions while they are in use: all of them for `dbos cluster repartition`,
+//! or those of one table whose layout changes.
 //!
-//! * `statements` records the goal in the catalogue, or withdraws it, on any node.
-//! * `mover` runs on the system group's leader, and works towards that goal.
+//! * `statements` records the goal of a repartitioning in the catalogue, or withdraws it, on any
+//!   node. `ALTER TABLE` does the same for a table.
+//! * `mover` runs on the system group's leader, and copies the rows for that goal.
+//! * `growth` and `table` have what differs between the two goals, above all the switch.
 //! * `record` is the system group's row about the copies of the tables.
 //!
 //! The gateway's `late_requests` keeps request ids unique across the switch (I11).
 //! `kernel_replication::txn_manager::SlotCopy` describes the copy. The catalogue holds the number
 //! of partitions, and each event loop routes by the number in its own catalogue.
 
+mod growth;
 mod mover;
 mod record;
 mod statements;
+mod table;
 
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, MAINTENANCE_TIMEOUT, Schema};
@@ -25,7 +31,7 @@ use kernel_base::transaction::RowLock;
 use kernel_replication::txn_manager::{Bounds, Explicit, SlotCopy, TxnManager};
 use kernel_sql::catalog::{DEFAULT_DATABASE, Growth, Key, Layout};
 use kernel_sql::schema::{CommitRows, catalog_lock_key};
-pub use statements::{check_not_growing, describe, is_statement};
+pub use statements::{check_no_copy, check_not_growing, describe, is_statement};
 
 /// Changed keys of one step of the copy. Reading them holds an event loop for some milliseconds.
 const STEP_KEYS: u32 = 4096;
@@ -76,11 +82,19 @@ impl Repartitioning {
 
     /// The layout in this loop's catalogue.
     fn layout(&self) -> Layout {
-        self.schema.catalog().layout().unwrap_or(Layout {
-            first: self.cluster.config.partitions,
-            partitions: self.cluster.config.partitions,
-            growth: None,
-        })
+        let initial = Layout::initial(self.cluster.config.partitions);
+        self.schema.catalog().layout().unwrap_or(initial)
+    }
+
+    /// Begins a schema change. Afterwards the catalogue is the newest, and stays so.
+    async fn lock_for_layout(&self, bounds: &Bounds) -> Result<(Explicit, Option<Bytes>)> {
+        let txn = self.txns.begin(0);
+        lock_layout(&txn, bounds).await?;
+        self.schema.refresh(bounds.end().into()).await?;
+        let version_row = txn.lock_version(bounds).await?;
+
+        self.schema.refresh(bounds.end().into()).await?;
+        Ok((txn, version_row))
     }
 
     async fn commit_layout(&self, mut txn: Explicit, mut rows: CommitRows) -> Result<()> {

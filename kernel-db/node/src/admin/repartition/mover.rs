@@ -3,33 +3,31 @@
 //! All progress is in rows, so the next leader continues, and a deposed one does no harm.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
 
-use super::record::Record;
-use super::{EXCLUSIVE, bounds, lock_layout, slot_copy};
+use super::{EXCLUSIVE, Repartitioning, bounds, lock_layout, slot_copy};
 use kernel_base::error::{Error, Result};
 use kernel_host::peers::placement::SYSTEM;
-use kernel_replication::txn::messages::{Write, schema_version_key, user_table_of};
+use kernel_replication::txn::messages::{Write, user_table_of};
 use kernel_replication::txn_manager::{Bounds, Copied, Explicit, SlotCopy, may_pass};
-use kernel_sql::catalog::{Catalog, Growth, Layout};
-
-use super::Repartitioning;
-use kernel_sql::schema::{
-    Copies, Uncommitted, commit_rows, copy_of, counter_key, switch_to_copies,
-};
+use kernel_sql::catalog::{Catalog, Growth, Key, Layout, Table, TableMove};
+use kernel_sql::schema::{Copies, catalog_lock_key, copy_of, counter_key};
 
 /// Between two looks at the catalogue, and after a step that has failed.
 const IDLE: Duration = Duration::from_millis(200);
-const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 const STEPS_AT_ONCE: usize = 16;
 /// The longest pause between two rounds of steps.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The percentage of the time in which the copy of one table works. A statement waits for it.
+const TABLE_PACE: u32 = 50;
 /// An attempt to switch waits this long for a lock. Writers wait behind it meanwhile.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
 /// After this many attempts it waits three times as long, and wins its deadlocks.
@@ -39,13 +37,28 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time between two attempts doubles up to this.
 const ATTEMPT_INTERVAL_MAX: Duration = Duration::from_secs(16);
 
-struct Mover<'a> {
-    job: &'a Repartitioning,
-    layout: Layout,
-    growth: Growth,
-    copy: SlotCopy,
-    /// The part of the record that has been read. The record only grows.
-    copies: RefCell<Copies>,
+#[derive(Clone, Copy)]
+pub(super) enum Goal {
+    Growth(Growth),
+    Table(TableMove),
+}
+
+pub(super) struct Mover<'a> {
+    pub job: &'a Repartitioning,
+    pub layout: Layout,
+    pub goal: Goal,
+    pub copy: SlotCopy,
+    /// For a repartitioning, the part of its record that has been read. The record only grows.
+    pub copies: RefCell<Copies>,
+}
+
+/// The transaction of a switch. The writers have stopped, and the copy is complete.
+pub(super) struct Switch {
+    pub txn: Explicit,
+    /// The newest catalogue, which stays so.
+    pub catalog: Arc<Catalog>,
+    pub version_row: Option<Bytes>,
+    pub bounds: Bounds,
 }
 
 impl Repartitioning {
@@ -53,26 +66,41 @@ impl Repartitioning {
     pub async fn run(self: Rc<Self>) {
         loop {
             kernel_host::metronome::pause(IDLE).await;
+            if !self.cluster.event_loop.leads(SYSTEM) {
+                continue;
+            }
             let layout = self.layout();
             if let Some(growth) = layout.growth {
                 let mover = Mover {
                     job: &self,
                     layout,
-                    growth,
+                    goal: Goal::Growth(growth),
                     copy: slot_copy(layout, growth),
                     copies: RefCell::default(),
                 };
                 mover.run().await;
+            } else if let Some(table_move) = layout.table_move
+                && let Err(error) = self.move_table(layout, table_move).await
+            {
+                tracing::info!("moving a table: {}", error.message());
             }
         }
     }
 }
 
 impl Mover<'_> {
-    async fn run(&self) {
-        let job = self.job;
+    /// False once the goal is reached, withdrawn or out of date.
+    pub fn is_wanted(&self) -> bool {
+        self.job.layout() == self.layout
+            && match self.goal {
+                Goal::Growth(_) => true,
+                Goal::Table(goal) => self.job.schema.catalog().moving_table(goal).is_some(),
+            }
+    }
+
+    pub async fn run(&self) {
         let (mut attempts, mut next_attempt, mut reported) = (0, Instant::now(), None);
-        while job.cluster.event_loop.leads(SYSTEM) && job.layout() == self.layout {
+        while self.job.cluster.event_loop.leads(SYSTEM) && self.is_wanted() {
             let obstacle = match self.round().await {
                 Ok(Copied::Nearly | Copied::All) if Instant::now() >= next_attempt => {
                     let Err(error) = self.switch(attempts).await else {
@@ -101,34 +129,28 @@ impl Mover<'_> {
     }
 
     async fn report(&self, obstacle: &Option<String>) -> Result<()> {
-        if let Some(obstacle) = obstacle {
-            tracing::info!("repartitioning: {obstacle}");
+        match (self.goal, obstacle) {
+            (Goal::Growth(growth), _) => return self.record_obstacle(growth, obstacle).await,
+            (Goal::Table(_), Some(obstacle)) => tracing::info!("moving a table: {obstacle}"),
+            (Goal::Table(_), None) => {}
         }
-        let change = |record: &mut Record| {
-            record.obstacle.clone_from(obstacle);
-            Ok(())
-        };
-        self.change_record(change).await
+        Ok(())
     }
 
-    async fn change_record(&self, change: impl FnOnce(&mut Record) -> Result<()>) -> Result<()> {
-        let (mut txn, bounds) = (self.job.txns.begin(0), bounds(STEP_TIMEOUT));
-        let record = Record::lock(&txn, self.growth, &bounds).await?;
-        let mut record = record.ok_or_else(ended)?;
-        change(&mut record)?;
-        record.write(&mut txn)?;
-        txn.commit(&[], &bounds).await?;
-        self.copies.borrow_mut().extend(record.copies());
-        Ok(())
+    /// The number of partitions that the copy is placed for.
+    fn partitions(&self) -> u32 {
+        match self.goal {
+            Goal::Growth(growth) => growth.partitions,
+            Goal::Table(_) => self.layout.partitions,
+        }
     }
 
     /// One step in each partition, and the pause for the pace. Returns the least progress.
     async fn round(&self) -> Result<Copied> {
-        let topology = self.job.cluster.placement.topology();
-        if !topology.has_replicas_of(self.layout.partitions + 1..=self.growth.partitions) {
-            let message = "the new partitions do not have all their replicas yet";
-            return Err(Error::retry(sqlstate::CANNOT_CONNECT_NOW, message));
-        }
+        let pace = match self.goal {
+            Goal::Growth(growth) => self.require_new_replicas(growth).map(|()| growth.pace)?,
+            Goal::Table(_) => TABLE_PACE,
+        };
         let began = Instant::now();
         let steps = stream::iter(1..=self.copy.sources).map(|group| self.step(group));
         // A step must not be dropped in its commit, so all of them end before an error counts.
@@ -136,7 +158,6 @@ impl Mover<'_> {
         let steps: Vec<Copied> = steps.into_iter().collect::<Result<_>>()?;
         let least = steps.into_iter().min().unwrap_or(Copied::All);
         if least == Copied::Scanning {
-            let pace = self.growth.pace;
             sleep((began.elapsed() * (100 - pace) / pace).min(PAUSE_MAX)).await;
         }
         Ok(least)
@@ -151,19 +172,36 @@ impl Mover<'_> {
         }
     }
 
-    async fn relocate(&self, writes: Vec<Write>) -> Result<Vec<(u32, Write)>> {
+    /// The definitions of the copies of the tables that `writes` belong to, by their storage ids.
+    async fn copied_tables(&self, writes: &[Write]) -> Result<BTreeMap<u32, Arc<Table>>> {
+        if let Goal::Table(goal) = self.goal {
+            let catalog = self.job.schema.catalog();
+            let mut table = Table::clone(catalog.moving_table(goal).ok_or_else(ended)?);
+            table.home = goal.home;
+            return Ok([(goal.source, Arc::new(table))].into());
+        }
         // The keys may belong to a table or an index that was created a moment ago.
         let deadline = Instant::now() + STEP_TIMEOUT;
         self.job.schema.refresh(deadline).await?;
         let catalog = self.job.schema.catalog();
-        let tables = writes.iter().filter_map(|write| user_table_of(&write.key));
-        let mut tables: BTreeSet<u32> = tables.collect();
-        tables.retain(|id| catalog.table_by_id(*id).is_some());
-        self.provide_copies(tables).await?;
-        let (copies, partitions) = (self.copies.borrow(), self.growth.partitions);
+        let ids = writes.iter().filter_map(|write| user_table_of(&write.key));
+        let tables = ids.filter_map(|id| Some((id, Arc::clone(catalog.table_by_id(id)?))));
+        let tables: BTreeMap<_, _> = tables.collect();
+        self.provide_copies(tables.keys().copied().collect())
+            .await?;
+        Ok(tables)
+    }
+
+    async fn relocate(&self, writes: Vec<Write>) -> Result<Vec<(u32, Write)>> {
+        let tables = self.copied_tables(&writes).await?;
+        let copies = self.copies.borrow();
+        let partitions = self.partitions();
         let mut relocated = Vec::with_capacity(writes.len());
         for Write { key, value } in writes {
-            let Some((key, slot)) = copy_of(&catalog, &copies, &key, value.as_deref())? else {
+            let Some(table) = user_table_of(&key).and_then(|id| tables.get(&id)) else {
+                continue;
+            };
+            let Some((key, slot)) = copy_of(table, &copies, &key, value.as_deref())? else {
                 continue;
             };
             let owner = slot.map(|slot| u32::from(slot) % partitions + 1);
@@ -175,15 +213,7 @@ impl Mover<'_> {
         Ok(relocated)
     }
 
-    async fn provide_copies(&self, mut tables: BTreeSet<u32>) -> Result<()> {
-        tables.retain(|id| !self.copies.borrow().contains_key(id));
-        match tables.is_empty() {
-            true => Ok(()),
-            false => (self.change_record(|record| record.add(tables.into_iter()))).await,
-        }
-    }
-
-    /// One attempt at the schema change that ends the repartitioning.
+    /// One attempt at the schema change that ends the move.
     async fn switch(&self, attempts: u32) -> Result<()> {
         let job = self.job;
         let (mut txn, lock_wait) = match attempts < PATIENT_ATTEMPTS {
@@ -197,36 +227,26 @@ impl Mover<'_> {
         let began = Instant::now();
         let version_row = self.stop_writers(&txn, &brief).await?;
         let catalog = job.schema.catalog();
-        let tables = catalog.all_tables().map(|table| table.id);
-        self.provide_copies(tables.collect()).await?;
+        if let Goal::Growth(growth) = self.goal {
+            self.provide_all_copies(&catalog, growth).await?;
+        }
         let (relocate, drain) = (
             async |writes| self.relocate(writes).await,
             bounds(DRAIN_TIMEOUT),
         );
         (job.txns.drain_copy(&self.copy, &relocate, &drain)).await?;
         txn.end_copy(&self.copy, &brief).await?;
-        let record = Record::lock(&txn, self.growth, &brief).await?;
-        let copies = record.ok_or_else(ended)?.copies();
-        Record::delete(&mut txn);
-        self.copy_row_ids(&mut txn, &catalog, &copies, &brief)
-            .await?;
-        let partitions = self.growth.partitions;
-        let layout = Layout {
-            partitions,
-            growth: None,
-            ..self.layout
+        let switch = Switch {
+            txn,
+            catalog,
+            version_row,
+            bounds: brief,
         };
-        let mut change = Uncommitted::with_layout(&catalog, layout)?;
-        switch_to_copies(&mut change, &copies)?;
-        let mut rows = commit_rows(&change, &catalog, version_row.as_deref(), 0)?;
-        // A version row that lists no changes makes every partition refuse all older plans.
-        rows.version_row = Bytes::copy_from_slice(&rows.version.to_be_bytes());
-        for group in self.layout.partitions + 1..=partitions {
-            txn.write(group, schema_version_key(), Some(rows.version_row.clone()));
+        match self.goal {
+            Goal::Growth(growth) => self.commit_growth(switch, growth).await?,
+            Goal::Table(goal) => self.commit_table(switch, goal).await?,
         }
-        rows.summary = Some(format!("repartitioned to {partitions} partitions"));
-        job.commit_layout(txn, rows).await?;
-        tracing::info!(partitions, took = ?began.elapsed(), "repartitioned");
+        tracing::info!(took = ?began.elapsed(), "switched to the copied rows");
         Ok(())
     }
 
@@ -234,17 +254,27 @@ impl Mover<'_> {
     /// newest, and stays so.
     async fn stop_writers(&self, txn: &Explicit, bounds: &Bounds) -> Result<Option<Bytes>> {
         let job = self.job;
-        let check = || match job.schema.catalog().unfinished_indexes().is_empty() {
-            _ if job.layout() != self.layout => Err(ended()),
-            true => Ok(()),
-            false => Err(Error::retry(
-                sqlstate::LOCK_NOT_AVAILABLE,
-                "an index is being built",
-            )),
+        let is_copied = |id: u32| self.copy.tables.iter().any(|ids| ids.contains(&id));
+        let check = || {
+            let unfinished = job.schema.catalog().unfinished_indexes();
+            if !self.is_wanted() {
+                Err(ended())
+            } else if unfinished.iter().any(|(table, _)| is_copied(table.id)) {
+                let message = "an index is being built";
+                Err(Error::retry(sqlstate::LOCK_NOT_AVAILABLE, message))
+            } else {
+                Ok(())
+            }
         };
         check()?;
         let locked = async {
             lock_layout(txn, bounds).await?;
+            if let Goal::Table(goal) = self.goal {
+                let catalog = job.schema.catalog();
+                let oid = catalog.moving_table(goal).ok_or_else(ended)?.meta.oid;
+                let name = catalog_lock_key(Key::object(oid));
+                txn.lock_names(vec![name], EXCLUSIVE, bounds).await?;
+            }
             txn.freeze(&self.copy, bounds).await?;
             txn.lock_version(bounds).await
         };
@@ -260,36 +290,30 @@ impl Mover<'_> {
         check().map(|()| version_row)
     }
 
-    /// Every partition continues above the hidden row ids of all, because it may get rows of any.
-    async fn copy_row_ids(
-        &self,
-        txn: &mut Explicit,
-        catalog: &Catalog,
-        copies: &Copies,
-        bounds: &Bounds,
-    ) -> Result<()> {
-        let tables = catalog.all_tables().filter(|table| table.hidden_row_id);
-        let tables: Vec<u32> = tables.map(|table| table.id).collect();
-        if tables.is_empty() {
+    /// Every partition continues `gap` above the hidden row ids of all, because it may get rows of
+    /// any. `copies` has the storage ids of the tables with such ids, and those of their copies.
+    pub async fn copy_row_ids(&self, switch: &mut Switch, copies: &Copies, gap: u64) -> Result<()> {
+        if copies.is_empty() {
             return Ok(());
         }
-        let keys: Vec<Bytes> = tables.iter().map(|id| counter_key(*id)).collect();
+        let Switch { txn, bounds, .. } = switch;
+        let keys: Vec<Bytes> = copies.keys().map(|id| counter_key(*id)).collect();
         let read = |group| txn.lock(group, keys.clone(), Vec::new(), EXCLUSIVE, bounds);
         let reads = stream::iter(1..=self.copy.sources).map(read);
         let counters: Vec<_> = reads.buffer_unordered(STEPS_AT_ONCE).try_collect().await?;
-        for (index, table) in tables.iter().enumerate() {
+        for (index, copy) in copies.values().enumerate() {
             // A counter is a big-endian number.
             let highest = counters.iter().filter_map(|rows| rows[index].clone()).max();
-            if let (Some(highest), Some(copy)) = (highest, copies.get(table)) {
-                for group in 1..=self.growth.partitions {
-                    txn.write(group, counter_key(*copy), Some(highest.clone()));
-                }
+            let count = kernel_base::sequence::count_of(highest.as_ref())? + gap;
+            let row = Bytes::copy_from_slice(&count.to_be_bytes());
+            for group in (1..=self.partitions()).filter(|_| count > 0) {
+                txn.write(group, counter_key(*copy), Some(row.clone()));
             }
         }
         Ok(())
     }
 }
 
-fn ended() -> Error {
-    Error::retry(sqlstate::LOCK_NOT_AVAILABLE, "the repartitioning has ended")
+pub(super) fn ended() -> Error {
+    Error::retry(sqlstate::LOCK_NOT_AVAILABLE, "the move has ended")
 }

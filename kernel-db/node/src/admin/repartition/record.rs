@@ -17,7 +17,7 @@ const KEY: Bytes = Bytes::from_static(b"\0\0\0\0\0\0repartition");
 pub(super) struct Record {
     /// As [`Growth::first_id`].
     first_id: u32,
-    /// Storage ids. The copy of the one at index i has the id `first_id` + i.
+    /// Storage ids of tables and sequences. The copy of the one at index i has the id `first_id` + i.
     tables: Vec<u32>,
     /// Why the last step of the mover has failed.
     pub obstacle: Option<String>,

@@ -4,13 +4,12 @@
 
 use std::rc::Rc;
 
-use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 
 use super::Repartitioning;
 use super::record::Record;
-use super::{bounds, lock_layout, slot_copy};
+use super::{bounds, slot_copy};
 use crate::admin::statement::{description, one_row};
 use kernel_base::branch::registry::Kind;
 use kernel_base::error::{Error, Result};
@@ -113,6 +112,7 @@ impl Repartitioning {
             return Err(restore.unfinished_error());
         }
         match layout.growth {
+            _ if layout.table_move.is_some() && partitions > layout.partitions => Err(moving()),
             _ if partitions < layout.partitions => {
                 let now = layout.partitions;
                 let message = format!("the cluster has {now} partitions, and cannot have fewer");
@@ -201,23 +201,26 @@ impl Repartitioning {
         rows.summary = Some("cancelled the repartitioning".to_string());
         self.commit_layout(txn, rows).await
     }
-
-    /// Begins a schema change. Afterwards the catalogue is the newest, and stays so.
-    async fn lock_for_layout(&self, bounds: &Bounds) -> Result<(Explicit, Option<Bytes>)> {
-        let txn = self.txns.begin(0);
-        lock_layout(&txn, bounds).await?;
-        self.schema.refresh(bounds.end().into()).await?;
-        let version_row = txn.lock_version(bounds).await?;
-
-        self.schema.refresh(bounds.end().into()).await?;
-        Ok((txn, version_row))
-    }
 }
 
 /// Fails while the cluster is being repartitioned. The catalogue must be fresh.
 pub fn check_not_growing(catalog: &Catalog) -> Result<()> {
     let growth = catalog.growth();
     growth.map_or(Ok(()), |growth| Err(under_way(growth)))
+}
+
+/// As [`check_not_growing`], and also while the layout of a table is being changed.
+pub fn check_no_copy(catalog: &Catalog) -> Result<()> {
+    check_not_growing(catalog)?;
+    catalog.table_move().map_or(Ok(()), |_| Err(moving()))
+}
+
+fn moving() -> Error {
+    Error::new(
+        sqlstate::OBJECT_IN_USE,
+        "the layout of a table is being changed",
+    )
+    .hint("wait for that ALTER TABLE to end, or cancel it")
 }
 
 fn under_way(growth: Growth) -> Error {

@@ -10,6 +10,7 @@ mod branch;
 mod fetch;
 mod merge;
 mod partition;
+mod pieces;
 mod present;
 mod pushdown;
 mod refused;

@@ -5,6 +5,7 @@
 //! so that concurrent scans take turns.
 
 use std::cell::OnceCell;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -133,6 +134,11 @@ impl Replica for AtSnapshot {
     fn stored_bytes(&self, table: u32) -> u64 {
         self.state.stored_bytes(table)
     }
+
+    fn pieces(&self, from: &Bytes, to: &Bytes) -> Result<Vec<Range<Bytes>>> {
+        self.refused.check(from)?;
+        super::pieces::of_range(&*self.state, self.ts, from.clone()..to.clone())
+    }
 }
 
 enum Next {
@@ -141,7 +147,7 @@ enum Next {
     End,
 }
 
-/// The slices of one partition. Dropping it abandons the slice in progress.
+/// The slices of one partition, or of a piece of it. Dropping it abandons the slice in progress.
 struct Partition {
     source: Source,
     /// The next slice, without its range.
@@ -226,9 +232,10 @@ impl Pushdown for ClusterStore {
         self.check_cancel()?;
         let mut groups = self.groups_of(request.slot);
         groups.retain(|group| !request.except.contains(group));
+        let scans = self.scans_of(&groups, request.from.clone()..request.to.clone())?;
         let output_bytes =
-            (ROUND_BYTES / groups.len().max(1)).clamp(OUTPUT_BYTES_MIN, OUTPUT_BYTES_MAX);
-        let start = |group: u32| {
+            (ROUND_BYTES / scans.len().max(1)).clamp(OUTPUT_BYTES_MIN, OUTPUT_BYTES_MAX);
+        let start = |(group, range): (u32, Range<Bytes>)| {
             let mut partition = Partition {
                 source: self.source(group)?,
                 slice: RunSlice {
@@ -243,8 +250,8 @@ impl Pushdown for ClusterStore {
                 scan: SnapshotScan {
                     group,
                     ts: self.ts,
-                    from: request.from.clone(),
-                    to: request.to.clone(),
+                    from: range.start,
+                    to: range.end,
                     limit: match request.pace {
                         Pace::Growing => GROWING_ROWS_FIRST,
                         Pace::Whole => INLINE_ROWS_MAX,
@@ -262,7 +269,7 @@ impl Pushdown for ClusterStore {
             partition.start_slice()?;
             Ok(Box::new(partition) as Box<dyn Slices>)
         };
-        groups.into_iter().map(start).collect()
+        scans.into_iter().map(start).collect()
     }
 
     fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)> {
@@ -297,6 +304,18 @@ impl Pushdown for ClusterStore {
 }
 
 impl ClusterStore {
+    /// One scan of `range` for each group. A lone group gets several if this node has a replica,
+    /// whose keys show where to cut.
+    fn scans_of(&self, groups: &[u32], range: Range<Bytes>) -> Result<Vec<(u32, Range<Bytes>)>> {
+        if let [group] = *groups
+            && let Some(state) = self.state_here(group)
+        {
+            let pieces = super::pieces::of_range(&*state, self.ts, range)?;
+            return Ok(pieces.into_iter().map(|piece| (group, piece)).collect());
+        }
+        Ok(groups.iter().map(|group| (*group, range.clone())).collect())
+    }
+
     fn groups_of(&self, slot: Option<Slot>) -> Vec<u32> {
         match slot {
             Some(slot) => vec![self.group_of(slot)],

@@ -24,7 +24,7 @@ pub(super) fn own_lock(
     };
     Ok(match lock {
         Lock::Catalog(key) => Some(Lock::Catalog(Key(key.0 ^ branch.id))),
-        Lock::Sequence(_) => None,
+        Lock::Sequence(..) => None,
         Lock::Table(id) if rules.modes.of(id) != Mode::Plain => {
             return Err(refused("change or lock a service's table"));
         }

@@ -18,6 +18,7 @@ use super::super::submit::Txn;
 use super::body::defaults_to_read_committed;
 use super::open::{OpenTxn, Request};
 use super::session_locks::SessionCalls;
+use crate::cluster::Leader;
 use kernel_base::context::Context;
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::fingerprint::Fingerprint;
@@ -164,6 +165,10 @@ impl Gateway {
         let mut open = self.open_txn(dynamic.context.clone(), dynamic.home);
         open.access.is_alone = dynamic.statements.len() == 1;
         open.access.key_index_build = build;
+        open.access.may_await_move = self.schema.of_branch.is_none();
+        let is_led_here = |group: &u32| matches!(self.cluster.leader_of(*group), Leader::Here);
+        let led_here = self.placement.partition_groups().filter(is_led_here);
+        open.access.led_here = led_here.map(|group| group - 1).collect();
         let done = match self.run_all(&mut open, dynamic).await {
             Ok(done) => done,
             Err(error) => {
@@ -171,6 +176,13 @@ impl Gateway {
                 return self.refuse_dynamic(dynamic, error).await;
             }
         };
+        if let Some(source) = open.access.awaits_move {
+            dynamic.harmless.set(false);
+            self.commit_open(open, None, &dynamic.bounds).await?;
+            Box::pin(self.await_table_move(source, &dynamic.bounds)).await?;
+            dynamic.harmless.set(true);
+            return self.repeat_dynamic(dynamic, build).await;
+        }
         if let Some(index) = self.begun_key_index(&mut open) {
             self.commit_open(open, None, &dynamic.bounds).await?;
             return Box::pin(self.add_foreign_key(dynamic, index)).await;

@@ -13,6 +13,7 @@ mod open;
 mod session_locks;
 mod statement;
 mod stream;
+mod table_move;
 
 pub(super) use implicit::REPEATED_WITHIN;
 pub(super) use open::OpenTxn;

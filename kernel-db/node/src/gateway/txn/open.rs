@@ -32,7 +32,7 @@ use kernel_sql::exec::advisory::SessionCall;
 use kernel_sql::exec::branch::branch_of;
 use kernel_sql::exec::cursor::Fetch;
 use kernel_sql::exec::encoded::EncodedRows;
-use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
+use kernel_sql::exec::sequences::sequence_key;
 use kernel_sql::exec::{StatementResult, TxnState};
 use kernel_sql::run::Progress;
 use kernel_sql::schema::{
@@ -230,7 +230,7 @@ impl OpenTxn {
         let wanted = std::mem::take(&mut self.access.wanted);
         let mut names: BTreeMap<LockMode, Vec<Bytes>> = BTreeMap::new();
         let mut tables: BTreeMap<LockMode, Vec<u32>> = BTreeMap::new();
-        let mut sequences = Vec::new();
+        let mut sequences: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
         for (lock, mode) in &wanted {
             let mode = match mode {
                 Mode::Use => LockMode::KeyShare,
@@ -243,7 +243,10 @@ impl OpenTxn {
             match lock {
                 Lock::Catalog(key) => names.entry(mode).or_default().push(catalog_lock_key(key)),
                 Lock::Table(id) => tables.entry(mode).or_default().push(id),
-                Lock::Sequence(id) => sequences.push(sequence_key(id)),
+                Lock::Sequence(id, slot) => {
+                    let group = u32::from(slot) % self.env.partitions + 1;
+                    sequences.entry(group).or_default().push(sequence_key(id));
+                }
             }
         }
         for (mode, keys) in names.into_iter().rev() {
@@ -254,10 +257,10 @@ impl OpenTxn {
             let lock = RowLock { mode, wait };
             self.txn.lock_tables(ids, lock, bounds).await?;
         }
-        if !sequences.is_empty() {
-            let (group, mode) = (u32::from(SEQUENCE_SLOT) + 1, LockMode::Update);
+        for (group, keys) in sequences {
+            let mode = LockMode::Update;
             let lock = RowLock { mode, wait };
-            (self.txn.lock(group, sequences, Vec::new(), lock, bounds)).await?;
+            self.txn.lock(group, keys, Vec::new(), lock, bounds).await?;
         }
         for (lock, mode) in wanted {
             let before = self.access.held.insert(lock, mode);

@@ -5,6 +5,7 @@
 
 mod branches;
 mod checks;
+mod crowding;
 mod health;
 mod hot_keys;
 mod log_files;
@@ -28,6 +29,7 @@ type Rows = Vec<Vec<Value>>;
 pub const VERSIONS: &str = "versions";
 const PROCEDURE_PARTS: &str = "procedure parts";
 const HOT_KEY_PARTS: &str = "hot key parts";
+const LOAD_PARTS: &str = "load parts";
 const TABLE_SIZE_PARTS: &str = "table size parts";
 const PARTITION_SIZE_PARTS: &str = "partition size parts";
 const SNAPSHOT_PARTS: &str = "snapshot parts";
@@ -134,6 +136,7 @@ impl ClusterStatus {
             STATEMENT_PARTS => Some(encoded(name, &statements::parts(&self.counter))),
             DATABASE_COUNTS => Some(encoded(name, &self.database_count_rows())),
             HOT_KEY_PARTS => Some(encoded(name, &self.hot_key_parts())),
+            LOAD_PARTS => Some(encoded(name, &self.load_parts())),
             MEMORY_USE_PARTS => Some(encoded(name, &self.memory_use_parts())),
             other => Some(encoded(
                 name,
@@ -156,7 +159,7 @@ impl ClusterStatus {
                 ACCOUNT_PARTS => quotas::account_parts(),
                 "memory" => vec![memory::budget_row(self.cluster.config.node_id)],
                 "disks" => self.disk_rows(),
-                PROBLEM_PARTS => self.problem_parts(),
+                PROBLEM_PARTS => self.problem_parts().await,
                 HEALTH_PARTS => self.health_parts().await,
                 _ => continue,
             };

@@ -5,7 +5,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::{ClusterStatus, PROBLEM_PARTS, Rows, checks, unsigned};
+use super::{
+    ClusterStatus, HOT_KEY_PARTS, LOAD_PARTS, PROBLEM_PARTS, Rows, checks, crowding, unsigned,
+};
 use crate::event_loop::loops::FIRST;
 use crate::system_tables::int4;
 use kernel_api::NodeProblem;
@@ -27,12 +29,20 @@ impl ClusterStatus {
     }
 
     pub(super) async fn problem_rows(&self) -> Rows {
-        let mut tables = self.gather(&[PROBLEM_PARTS]).await;
+        let mut tables = self
+            .gather(&[PROBLEM_PARTS, LOAD_PARTS, HOT_KEY_PARTS])
+            .await;
         let mut take = |name| tables.remove(name).unwrap_or_default();
         let decode = |row: &Vec<Value>| serde_json::from_str(row.first()?.as_str()?).ok();
         let mut found: Vec<Problem> = take(PROBLEM_PARTS).iter().filter_map(decode).collect();
         found.extend(take("nodes").iter().filter_map(|row| silent_node(row)));
         found.extend(self.too_few_copies());
+        let catalog = self.schema.catalog();
+        found.extend(crowding::saturated(
+            &catalog,
+            &take(LOAD_PARTS),
+            &take(HOT_KEY_PARTS),
+        ));
         let leaderless = Vec::from_iter(take("partitions").iter().filter_map(|row| no_leader(row)));
         // The checks need a snapshot of all partitions.
         if leaderless.is_empty() {
@@ -61,7 +71,7 @@ impl ClusterStatus {
     }
 
     /// One row for each problem of this node.
-    pub(super) fn problem_parts(&self) -> Rows {
+    pub(super) async fn problem_parts(&self) -> Rows {
         self.check_certificate();
         let raised = self
             .cluster
@@ -72,6 +82,7 @@ impl ClusterStatus {
             .raised()
             .into_iter();
         raised
+            .chain(self.outgrown().await)
             .map(|own| {
                 vec![
                     serde_json::to_string(&own.of_node(self.cluster.config.node_id))

@@ -8,7 +8,7 @@ use kernel_base::sequence::SequenceRow;
 use kernel_base::transaction::{Store, TxnEnv};
 use kernel_sql_engine::catalog::{Catalog, Emptied, IndexState, Object, Table};
 use kernel_sql_engine::exec::ExecCtx;
-use kernel_sql_engine::exec::sequences::{SEQUENCE_SLOT, position, sequence_key};
+use kernel_sql_engine::exec::sequences::{position, sequence_key};
 use kernel_sql_types::admin::{Record, SNAPSHOT_LOST};
 
 /// A restore commits the catalogue in one transaction, which bounds its size.
@@ -72,7 +72,7 @@ pub fn sequence_records(
     let mut out = Vec::new();
     for sequence in sequences.filter(|s| exported.object(s.meta.oid).is_some()) {
         let record = Record {
-            slot: SEQUENCE_SLOT,
+            slot: sequence.slot(),
             key: &sequence_key(sequence.id),
             value: &SequenceRow::after(None, position(sequence, &mut ctx)?).to_bytes(),
         };

@@ -3,14 +3,14 @@
 //! A partition also holds the rows of temporary, truncated and dropped tables. Only the catalogue
 //! of the snapshot tells them apart.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{SLOTS, Slot};
 use kernel_sql_engine::catalog::{AUDIT, COUNTER_TABLE_ID, Catalog, FIRST_TABLE_ID, Object, Table};
 use kernel_sql_engine::exec::keys::{self, PREFIX};
-use kernel_sql_engine::exec::sequences::{SEQUENCE_SLOT, sequence_key};
+use kernel_sql_engine::exec::sequences::sequence_key;
 use kernel_sql_types::admin::{EVERY_PARTITION, Record};
 use kernel_sql_types::codec::{self, key};
 use kernel_sql_types::{DataType, Value};
@@ -27,8 +27,8 @@ pub struct Selection {
     ranges: BTreeMap<Vec<u8>, (Arc<Table>, Stored)>,
     /// For each storage id, the highest count within the hidden row ids that were selected.
     row_counts: BTreeMap<u32, u64>,
-    /// The keys of the selected sequences.
-    sequences: BTreeSet<Vec<u8>>,
+    /// The keys of the selected sequences, with their slots.
+    sequences: BTreeMap<Vec<u8>, Slot>,
 }
 
 impl Selection {
@@ -51,7 +51,7 @@ impl Selection {
         Self {
             ranges,
             row_counts: BTreeMap::new(),
-            sequences: BTreeSet::new(),
+            sequences: BTreeMap::new(),
         }
     }
 
@@ -60,7 +60,7 @@ impl Selection {
         let sequences = catalog.objects().filter_map(Object::as_sequence);
         Self {
             sequences: sequences
-                .map(|sequence| sequence_key(sequence.id).into())
+                .map(|sequence| (sequence_key(sequence.id).into(), sequence.slot()))
                 .collect(),
             ..Self::of(catalog)
         }
@@ -77,11 +77,8 @@ impl Selection {
     pub fn select<'a>(&mut self, record: Record<'a>) -> Result<Option<Record<'a>>> {
         let range = record.key.get(..PREFIX).and_then(|p| self.ranges.get(p));
         let Some((table, stored)) = range else {
-            let slot = SEQUENCE_SLOT;
-            return Ok(self
-                .sequences
-                .contains(record.key)
-                .then_some(Record { slot, ..record }));
+            let slot = self.sequences.get(record.key);
+            return Ok(slot.map(|&slot| Record { slot, ..record }));
         };
         if matches!(stored, Stored::Rows) && table.hidden_row_id {
             let id = key::decode_value(&mut &record.key[PREFIX..], DataType::Int8, false)?;
@@ -126,8 +123,8 @@ pub fn may_be_restored(key: &[u8]) -> bool {
 }
 
 fn slot_of(table: &Table, stored: Stored, record: Record<'_>) -> Option<Slot> {
-    if table.is_audit() {
-        return Some(0);
+    if table.home.is_some() {
+        return table.home;
     }
     let primary_key_offset = match stored {
         Stored::Rows => PREFIX,

@@ -7,6 +7,8 @@ use super::target::no_database;
 use crate::Change;
 use crate::access::{has_attribute, known_role, require_member};
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
+use kernel_base::transaction::{SLOTS, Slot};
 use kernel_sql_engine::catalog::{
     Catalog, DEFAULT_CTYPE, DEFAULT_DATABASE, Database, Meta, PUBLIC, Schema, denied,
 };
@@ -38,6 +40,7 @@ pub(super) fn create_database(
     let oid = change.catalog.take_id();
     change.catalog.put(Database {
         ctype,
+        home: new_home(change),
         meta: Meta {
             owner,
             ..Meta::new(oid, 0)
@@ -49,6 +52,30 @@ pub(super) fn create_database(
     let name = PUBLIC.to_string();
     change.catalog.put(Schema { meta, name });
     Ok(())
+}
+
+/// A slot in the partition with the fewest databases, if possible one that the gateway's node leads.
+/// It takes a slot that few databases have, so that a repartitioning can separate them.
+fn new_home(change: &Change<'_>) -> Option<Slot> {
+    if !change.may_write(Format::HomeSlots) {
+        return None;
+    }
+    let partitions = change.env.partitions.max(1);
+    let partition_of = |slot: Slot| u32::from(slot) % partitions;
+    let mut in_slot = vec![0_u32; SLOTS.into()];
+    let mut in_partition = vec![0_u32; partitions as usize];
+    for home in change.catalog.homes() {
+        in_slot[usize::from(home)] += 1;
+        in_partition[partition_of(home) as usize] += 1;
+    }
+    (0..SLOTS).min_by_key(|slot| {
+        let partition = partition_of(*slot);
+        (
+            in_partition[partition as usize],
+            !change.is_led_here(partition),
+            in_slot[usize::from(*slot)],
+        )
+    })
 }
 
 fn given<'a>(options: &'a [(String, Option<String>)], name: &str) -> Option<&'a str> {

@@ -14,11 +14,14 @@ pub use crate::backfill_end::end_backfill;
 pub use crate::branch::commit_in_branch;
 pub use crate::buffer::RowChange;
 pub use crate::erase_snapshot::{Erased, erase_in_snapshot};
+pub use crate::tables::withdraw_move;
 pub use copied::{copied_catalog, is_catalog_key};
 pub use fetch::Refresh;
 pub use kernel_sql_engine::exec::keys::counter_key;
 pub use kernel_sql_engine::schema::{KeyIndexBuild, Lock, Mode, SchemaAccess, Uncommitted};
-pub use repartition::{Copies, copy_of, discard_copies, switch_to_copies};
+pub use repartition::{
+    Copies, copy_of, discard_copies, moving_sequences, switch_to_copies, switch_to_copy,
+};
 pub use rollback::{LastSeen, Neighbours, RollbackChoice, RollbackRows, WayBack, stored_catalog};
 pub use rows::{CommitRows, Garbage, catalog_lock_key, catalog_lock_range, commit_rows};
 pub(crate) use rows::{object_key, stamped};

@@ -9,6 +9,13 @@ const NAMED_MAX: usize = 5;
 /// For example `created table public.t, dropped view public.v`. None if only temporary objects
 /// have changed.
 pub(super) fn summary(change: &Uncommitted, committed: &Catalog) -> Option<String> {
+    if let Some(table_move) = change.catalog.table_move()
+        && committed.table_move() != Some(table_move)
+    {
+        let table = committed.moving_table(table_move)?;
+        let object = committed.object(table.meta.oid)?;
+        return phrase("began to change the layout of", object, committed);
+    }
     let describe = |oid: &u32| match (committed.object(*oid), change.catalog.object(*oid)) {
         (None, None) => None,
         (Some(old), None) => phrase("dropped", old, committed),

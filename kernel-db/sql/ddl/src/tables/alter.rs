@@ -10,6 +10,7 @@ use super::drop::drop_named_column;
 use super::duties::{reset_duties, set_duties};
 use super::foreign_keys::alter_constraint;
 use super::large_foreign_keys::awaits_key_index;
+use super::layout::{change_layout, moves_online};
 use super::personal::{reset_personal, set_personal};
 use super::rename::{move_relation, rename_column, rename_constraint, rename_relation};
 use super::retype::{is_conversion_input, retype_columns};
@@ -178,6 +179,9 @@ fn alter_table(change: &mut Change<'_>, table: &Table, actions: &[Action]) -> Re
     {
         return Ok(());
     }
+    if moves_online(change, table, actions)? {
+        return Ok(());
+    }
     let target = Target::existing(table.meta.oid);
     // The constraints of the added columns.
     let mut implied: Vec<&ConstraintSpec> = Vec::new();
@@ -245,6 +249,7 @@ fn run_action<'s>(
         }
         Action::SetOptions(_) | Action::ResetOptions(_) | Action::Nothing => {
             change_table_options(change, target, action)?;
+            change_layout(change, target, action)?;
         }
     }
     Ok(&[])

@@ -7,6 +7,7 @@ use super::columns::{
 use super::constraints::{add_constraint, add_key};
 use super::create_as::create_from_query;
 use super::duties::set_duties;
+use super::layout::home_for;
 use super::like::{copy_definitions, model};
 use super::naming::{may_create, schema_for};
 use super::personal::set_personal;
@@ -39,6 +40,7 @@ pub(super) fn create_table(change: &mut Change<'_>, create: &CreateTable) -> Res
     let mut table = Table {
         meta: change.catalog.new_meta(id, schema.meta.oid, AclKind::Table),
         id,
+        home: home_for(change, &create.options)?,
         schema: schema.name.clone(),
         name: name.clone(),
         next_index_id: 1,

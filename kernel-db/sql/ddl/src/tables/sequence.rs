@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::layout::database_home;
 use super::naming::{check_relation_name, may_create, relation_name, schema_for};
 use super::{Target, column_of, named_table, texts};
 use crate::Change;
@@ -120,6 +121,7 @@ pub(super) fn create_sequence(change: &mut Change<'_>, create: &CreateSequence) 
     let mut sequence = Sequence {
         meta: change.catalog.new_meta(id, schema, AclKind::Sequence),
         id,
+        home: database_home(&change.catalog),
         name: create.name.name.clone(),
         ..Sequence::default()
     };
@@ -244,6 +246,7 @@ pub(super) fn attach_sequence(
     };
     check_relation_name(&change.catalog, table.meta.parent, &sequence.name)?;
     sequence.id = change.catalog.take_id();
+    sequence.home = database_home(&change.catalog);
     let (owner, schema) = (table.meta.owner, table.meta.parent);
     sequence.meta = change
         .catalog

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::capture::is_capture_option;
 use super::duties::is_duty_option;
+use super::layout::is_layout_option;
 use super::personal::is_personal_option;
 use super::{Target, column_of};
 use crate::Change;
@@ -24,6 +25,7 @@ pub(super) fn same_columns(table: &Table) -> Vec<Expr> {
 /// Gives `table` a storage id without rows, so that all its indexes are complete.
 pub(super) fn assign_storage(change: &mut Change<'_>, table: &mut Table) {
     table.id = change.catalog.take_id();
+    table.moved_from.clear();
     table.since = Some(change.next_version());
     for index in table
         .indexes
@@ -160,8 +162,12 @@ pub(super) fn set_options(
     ];
     reset_options(options, added);
     let of_index = method.is_some();
-    let is_apart =
-        |own: &str| is_capture_option(own) || is_personal_option(own) || is_duty_option(own);
+    let is_apart = |own: &str| {
+        is_capture_option(own)
+            || is_layout_option(own)
+            || is_personal_option(own)
+            || is_duty_option(own)
+    };
     let is_stored = |own: &&String| *own != "oids=false" && (of_index || !is_apart(own));
     for option in added.iter().filter(is_stored) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));

@@ -496,6 +496,10 @@ impl Binder<'_> {
         };
         let found = self.catalog.table(None, &name).or_else(qualified).cloned();
         let table = found.ok_or_else(|| no_relation(&name))?;
+        if let Some(home) = table.home {
+            let key = Box::new(Expr::Const(Value::Int8(home.into())));
+            return Ok(Typed::new(Expr::PartitionOf(key), DataType::Int4));
+        }
         let Some(column) = table.partition_column() else {
             return Err(Error::new(
                 sqlstate::WRONG_OBJECT_TYPE,

@@ -520,6 +520,7 @@ impl<'a> Binder<'a> {
             taped_code: OnceLock::new(),
             snapshot,
             variants: text.and_then(|text| Variants::of(text, decisive)),
+            has_home: routing.home().is_some(),
             routing,
             writes,
             as_of: None,

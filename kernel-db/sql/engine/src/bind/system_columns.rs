@@ -54,7 +54,7 @@ impl Binder<'_> {
             ) {
                 (Some(table), "ctid") => Ok(Some(ctid(table, &column))),
                 (Some(table), "tableoid") => Ok(table
-                    .partition_column()
+                    .first_key_column()
                     .map(|key| table_oid(table, column(key).expr))),
                 (None, _) if !has(own, "tableoid") => Ok(None),
                 _ => Err(refused(name)),

@@ -34,6 +34,7 @@ pub static AUDIT: LazyLock<Arc<Table>> = LazyLock::new(|| {
             ..Meta::new(OID, 0)
         },
         id: STORAGE_ID,
+        home: Some(0),
         schema: PG_CATALOG.to_string(),
         name: "dbos_audit".to_string(),
         columns: columns.map(|(name, of)| ColumnDef::new(name, of)).into(),

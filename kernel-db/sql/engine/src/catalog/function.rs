@@ -13,6 +13,7 @@ use crate::functions::Binding;
 use crate::plan::Expr;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
 use kernel_sql_types::errors::no_function;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,6 +133,10 @@ pub trait Procedure: Debug + Send + Sync {
     fn partition_param(&self) -> Option<usize>;
     /// The expression over the input arguments that keys the only table access or call of the body.
     fn partition_key(&self) -> Option<&Expr> {
+        None
+    }
+    /// See [`crate::plan::HomeSlots`].
+    fn home_slots(&self) -> Option<&[Slot]> {
         None
     }
     /// True if a call may need another partition than that of its key, depending on the data.

@@ -1,13 +1,14 @@
-//! The catalogue's record of the number of partitions.
+//! The catalogue's record of the number of partitions, and of the copy that is under way.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Catalog;
-use super::{AUDIT, FIRST_TABLE_ID};
+use super::{AUDIT, Catalog, Database, FIRST_TABLE_ID, Object, Table};
+use kernel_base::transaction::Slot;
 
-/// A field of the default database. A cluster has it from its first repartitioning on.
+/// A field of the default database. A cluster has it from its first copy on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
     /// The number of partitions that the cluster was created with.
@@ -16,6 +17,34 @@ pub struct Layout {
     pub partitions: u32,
     /// The repartitioning that is under way.
     pub growth: Option<Growth>,
+    /// The change of a table's layout that is under way. It excludes a repartitioning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table_move: Option<TableMove>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableMove {
+    /// The storage ids of the table and of its copy.
+    pub source: u32,
+    pub copy: u32,
+    /// [`super::Meta::version`] of the table. Any change of its definition ends the move.
+    pub version: u64,
+    /// [`Table::home`] of the copy.
+    pub home: Option<Slot>,
+    /// Its statement was cancelled.
+    pub is_withdrawn: bool,
+}
+
+impl Layout {
+    /// The layout of a cluster that has recorded none.
+    pub fn initial(partitions: u32) -> Self {
+        Self {
+            first: partitions,
+            partitions,
+            growth: None,
+            table_move: None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +65,27 @@ impl Catalog {
 
     pub fn growth(&self) -> Option<Growth> {
         self.layout?.growth
+    }
+
+    pub fn table_move(&self) -> Option<TableMove> {
+        self.layout?.table_move
+    }
+
+    /// The table of a move. None if the move can no longer succeed.
+    pub fn moving_table(&self, of: TableMove) -> Option<&Arc<Table>> {
+        let table = self.table_by_id(of.source);
+        table.filter(|table| table.meta.version == of.version && !of.is_withdrawn)
+    }
+
+    /// The handle's database. This is no dependency of a plan, because its home never changes.
+    pub fn own_database(&self) -> Option<&Arc<Database>> {
+        self.objects.get(&self.scope.database)?.as_database()
+    }
+
+    /// The homes of all databases. This is no dependency either.
+    pub fn homes(&self) -> impl Iterator<Item = Slot> {
+        let databases = self.objects.values().filter_map(Object::as_database);
+        databases.filter_map(|database| database.home)
     }
 
     /// The layout, if the cluster has more partitions than it was created with.

@@ -61,7 +61,7 @@ pub use kernel_sql_syntax::ddl::options::{
     Deferral, Identity, IndexMethod, OnCommit, PolicyCommand, ReferentialAction, TriggerEvent,
 };
 pub use kernel_sql_types::scope::{Actor, DEFAULT_DATABASE, KERNEL_SCHEMA, NameScope, PUBLIC};
-pub use layout::{COPY_IDS, Growth, Layout};
+pub use layout::{COPY_IDS, Growth, Layout, TableMove};
 pub use materialized::Materialized;
 pub use object::{Database, Meta, Object, Schema, View};
 pub use options::{FunctionOptions, Parallel, Support, UserAggregate};

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Acl, BOOTSTRAP_ROLE, ColumnDef, EnumDef, FunctionDef, Role, Sequence, Table};
 use super::{CompositeDef, DomainDef, Extension, Since};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
 
 /// The fields that every object has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +66,10 @@ impl Default for Meta {
 pub struct Database {
     pub meta: Meta,
     pub name: String,
+    /// The slot of its sequences, and by default of its tables. It never changes. Without one,
+    /// tables are spread by default, and slot 0 serves as the home.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home: Option<Slot>,
     /// The defaults of new connections, from ALTER DATABASE ... SET.
     pub settings: BTreeMap<String, String>,
     /// A tombstone: the database of this name was dropped or renamed. A connection to the name
@@ -76,7 +81,7 @@ pub struct Database {
     /// Only in the default database, if the cluster was restored from a backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<super::Restore>,
-    /// Only in the default database, if the cluster was repartitioned.
+    /// Only in the default database, if the cluster was repartitioned or a table was moved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layout: Option<super::Layout>,
     /// Only in the default database: a role that a user had created was dropped.

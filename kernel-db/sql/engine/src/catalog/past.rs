@@ -158,7 +158,7 @@ impl Catalog {
                 continue;
             }
             let is_in_place = (old.id, old.since) == (table.id, table.since);
-            let is_alike = is_in_place || table.is_stored_like(old);
+            let is_alike = is_in_place || table.home == old.home && table.is_stored_like(old);
             if !is_in_place {
                 moved.insert(old.id, is_alike.then_some(table.id));
             }

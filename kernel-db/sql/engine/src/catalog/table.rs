@@ -25,6 +25,7 @@ use crate::catalog::OnCommit;
 pub use capture::{Capture, CaptureLevel, CapturedSince};
 pub use constraint::{CheckDef, ForeignKey};
 pub use index::{Index, IndexColumn, IndexState};
+use kernel_base::transaction::Slot;
 pub use personal::Personal;
 pub use policy::{Policy, Restriction, RowSecurity};
 pub use sequence::{Sequence, SequenceType};
@@ -124,6 +125,12 @@ pub struct Table {
     /// The prefix of the table's keys. TRUNCATE and rewrites assign a new one; see
     /// [`Table::object_id`].
     pub id: u32,
+    /// The slot of all rows and index entries. None if they are spread by the partition key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home: Option<Slot>,
+    /// The earlier storage ids whose keys a change of the layout has copied unchanged.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub moved_from: Vec<u32>,
     pub schema: String,
     pub name: String,
     /// The live columns in the order of their numbers, then the hidden row id, if any.
@@ -133,7 +140,7 @@ pub struct Table {
     /// For each field of a stored row, the position of its column; none for a dropped column.
     /// Empty if the fields are the columns in order and no column has a missing value.
     pub stored_fields: Vec<Option<usize>>,
-    /// Positions of the primary key's columns; the first is the partition key.
+    /// Positions of the primary key's columns. See [`Table::partition_column`].
     pub primary_key: Vec<usize>,
     pub primary_key_name: String,
     /// The INCLUDE columns of the primary key, by position.
@@ -245,8 +252,12 @@ impl Table {
         &self.columns[..self.columns.len() - hidden]
     }
 
-    /// Position of the partition key among the columns.
+    /// Position of the partition key among the columns. A table with a home has none.
     pub fn partition_column(&self) -> Option<usize> {
+        self.first_key_column().filter(|_| self.home.is_none())
+    }
+
+    pub fn first_key_column(&self) -> Option<usize> {
         self.primary_key.first().copied()
     }
 
@@ -254,7 +265,7 @@ impl Table {
     /// indexed values says, so that equal values meet in one partition.
     pub fn is_global(&self, index: &Index) -> bool {
         let key = self.partition_column();
-        index.unique && !index.columns.iter().any(|c| Some(c.column) == key)
+        index.unique && self.home.is_none() && !index.columns.iter().any(|c| Some(c.column) == key)
     }
 
     /// True if the index's entries record when they were written. Equal keys are otherwise in the
@@ -262,7 +273,7 @@ impl Table {
     #[inline]
     pub fn is_stamped(&self, index: &Index) -> bool {
         use DataType::{Text, Uuid, Varchar};
-        self.partition_column().is_some_and(|key| {
+        self.first_key_column().is_some_and(|key| {
             matches!(self.columns[key].data_type, Text | Varchar | Uuid)
                 && !index.unique
                 && index.columns.iter().all(|c| c.column != key)

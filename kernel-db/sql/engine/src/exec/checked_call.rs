@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use kernel_base::error::Result;
+use kernel_base::transaction::Slot;
 
 use super::ExecCtx;
 use crate::bind::domain_check;
@@ -198,6 +199,10 @@ impl Procedure for Checked {
         self.inner
             .partition_param()
             .filter(|param| is_kept(param) && !self.calls_functions)
+    }
+
+    fn home_slots(&self) -> Option<&[Slot]> {
+        self.inner.home_slots().filter(|_| !self.calls_functions)
     }
 
     fn may_leave(&self) -> bool {

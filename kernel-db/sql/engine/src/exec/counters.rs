@@ -1,19 +1,19 @@
-//! Row ids: every partition has a counter of its own for each table without a primary key.
+//! Row ids: every partition has a counter of its own for each table without a primary key. A table
+//! with a home uses only the counter there.
 
 use bytes::Bytes;
 
 use super::{ExecCtx, keys, sequences};
+use crate::catalog::Table;
 use kernel_base::error::Result;
 use kernel_base::sequence::count_of;
 use kernel_base::transaction::Slot;
 
-/// The next number (from 1) of a counter of this partition.
-pub fn next_counter(id: u32, ctx: &mut ExecCtx<'_>) -> Result<u64> {
+/// The next number (from 1) of the table's counter in its home, or else in this partition.
+pub fn next_counter(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<u64> {
     ctx.step()?;
-    let (key, slot) = (
-        keys::counter_key(id),
-        Slot::try_from(ctx.env.partition).ok(),
-    );
+    let key = keys::counter_key(table.id);
+    let slot = table.home.or(Slot::try_from(ctx.env.partition).ok());
     if let Some(slot) = slot.filter(|_| ctx.store.kind().shares_counters()) {
         return ctx.store.draw(&key, slot);
     }

@@ -465,8 +465,9 @@ pub(super) fn reach_partition(table: &Table, row: &[Value], ctx: &mut ExecCtx<'_
 
 /// A row id of this partition: its slot is one that this partition owns, now and after slots move.
 pub(super) fn new_row_id(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Value> {
-    let count = next_counter(table.id, ctx)?;
-    let slot = u64::from(ctx.env.partition % u32::from(SLOTS));
+    let count = next_counter(table, ctx)?;
+    // The ids of a table with a home take all slots in turn, because it may be spread later.
+    let slot = table.home.map_or(ctx.env.partition.into(), |_| count) % u64::from(SLOTS);
     let id = count
         .checked_mul(u64::from(SLOTS))
         .and_then(|n| i64::try_from(n + slot).ok());

@@ -66,21 +66,26 @@ pub fn append_primary(out: &mut Vec<u8>, table: &Table, row: &[Value]) {
     }
 }
 
-/// Slot of a row: of its partition key.
+/// Slot of a row: the table's home, or that of the row's partition key.
 pub fn slot_of(table: &Table, row: &[Value]) -> Option<Slot> {
-    if table.is_audit() {
-        return Some(0);
-    }
-    table.partition_column().map(|c| codec::slot(&row[c]))
+    let of_key = || table.first_key_column().map(|c| codec::slot(&row[c]));
+    table.home.or_else(of_key)
 }
 
 /// Slot of the row with this key, which `row_key` made.
 pub fn slot_of_key(table: &Table, row_key: &[u8]) -> Option<Slot> {
-    if table.is_audit() {
-        return Some(0);
+    if table.home.is_some() {
+        return table.home;
     }
     let column = table.partition_column()?;
     codec::slot_of_key(row_key.get(PREFIX..)?, table.columns[column].data_type).ok()
+}
+
+/// The same key under another storage id.
+pub fn with_storage_id(id: u32, key: &[u8]) -> Bytes {
+    [&id.to_be_bytes(), &key[size_of::<u32>()..]]
+        .concat()
+        .into()
 }
 
 /// The first key after all that begin with `prefix`.

@@ -11,10 +11,11 @@ use super::replay::{Site, traced};
 use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
 use crate::functions::Volatility;
-use crate::plan::{Expr, Plan, QueryBody, Routing};
+use crate::plan::{Expr, HomeSlots, Plan, QueryBody, Routing};
 use crate::prepare::{Column, Kind, ParamScope, Prepared, prepare_syntax};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
 use kernel_sql_syntax::parser::{Syntax, parse_many};
 
 #[derive(Debug)]
@@ -35,6 +36,7 @@ struct SqlFunction {
     /// The result is a record even if it has one column.
     is_row: bool,
     partition_param: Option<usize>,
+    home_slots: HomeSlots,
     touches_no_table: bool,
     writes: bool,
     expression: Option<(Expr, DataType)>,
@@ -84,7 +86,12 @@ pub(super) fn compile_sql_function(
     if let Some(last) = statements.last().filter(|_| !is_dynamic) {
         outputs.trust(last);
     }
+    let mut home_slots = HomeSlots::default();
+    for statement in &statements {
+        home_slots.add(statement.routing());
+    }
     Ok(Arc::new(SqlFunction {
+        home_slots,
         casts: is_dynamic || !outputs.is_empty() || columns.iter().zip(&returns).any(differs),
         outputs,
         sites: parsed
@@ -290,6 +297,10 @@ impl Procedure for SqlFunction {
             [only] => only.routing().single_key(),
             _ => None,
         }
+    }
+
+    fn home_slots(&self) -> Option<&[Slot]> {
+        self.home_slots.get()
     }
 
     fn may_leave(&self) -> bool {

@@ -140,11 +140,8 @@ pub(super) fn behind(lock: &TableLock, row: &[Value]) -> Option<SlotKey> {
     }
     let mut key = keys::start(lock.table.id, 0);
     values.for_each(|value| codec::key::encode_value(&mut key, value, false));
-    let slot = match lock.table.is_audit() {
-        true => Some(0),
-        false => lock.key.first().map(|place| codec::slot(&row[*place])),
-    };
-    Some((key.into(), slot))
+    let of_key = || lock.key.first().map(|place| codec::slot(&row[*place]));
+    Some((key.into(), lock.table.home.or_else(of_key)))
 }
 
 /// Which of the rows are locked with everything behind them. As in PostgreSQL, a row is left out

@@ -79,7 +79,7 @@ fn point_key(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<(Pooled<u8>, Option<Slot>)>> {
     let mut key = keys::pooled(table.id, 0);
-    let mut slot = table.is_audit().then_some(0);
+    let mut slot = table.home;
     for part in parts {
         let slot = slot.is_none().then_some(&mut slot);
         if append(&mut key, part, slot, frame, ctx)? != Fit::Value {
@@ -233,7 +233,7 @@ pub fn bounds(
 ) -> Result<Option<KeyRange>> {
     let index = range.index.map_or(0, |i| table.indexes[i].id);
     let mut prefix = keys::pooled(table.id, index);
-    let mut slot = None;
+    let mut slot = table.home;
     for (i, part) in range.equal.iter().enumerate() {
         let slot = (range.slot_from == Some(i)).then_some(&mut slot);
         if append(&mut prefix, part, slot, frame, ctx)? != Fit::Value {

@@ -1,6 +1,6 @@
 //! Sequences at run time.
 //!
-//! A sequence has one row, in partition 0, so its values are dense and increase in real time. A
+//! A sequence has one row, in the home of its database, so its values are dense and increase in real time. A
 //! transaction of that partition changes the row itself, and its leader keeps that change even if
 //! the transaction fails. Any other runs at the gateway, which takes values in separate steps that
 //! no rollback undoes.
@@ -14,9 +14,6 @@ use kernel_base::error::{Error, Restart, Result};
 use kernel_base::sequence::{Drawn, Position, SequenceRow, Series, count_of, session_value};
 use kernel_base::transaction::{Purpose, Slot};
 
-/// The slot of all sequences.
-pub const SEQUENCE_SLOT: Slot = 0;
-
 /// What a transaction has done to sequences.
 #[derive(Default)]
 pub(super) struct Touched {
@@ -29,6 +26,7 @@ struct Entry {
     id: u32,
     oid: u32,
     key: Bytes,
+    slot: Slot,
     position: Position,
     /// What `currval` returns.
     current: Option<i64>,
@@ -40,8 +38,11 @@ pub fn sequence_key(id: u32) -> Bytes {
 }
 
 /// A partition's leader sees only its own rows, so it returns other statements to the gateway.
-fn require_reach(all_partitions: bool, ctx: &ExecCtx<'_>) -> Result<()> {
-    let elsewhere = ctx.env.partition > 0 || (all_partitions && ctx.env.partitions > 1);
+/// Without a `slot`, the statement needs all partitions.
+fn require_reach(slot: Option<Slot>, ctx: &ExecCtx<'_>) -> Result<()> {
+    let partitions = ctx.env.partitions.max(1);
+    let is_elsewhere = |slot| u32::from(slot) % partitions != ctx.env.partition;
+    let elsewhere = slot.map_or(partitions > 1, is_elsewhere);
     match ctx.env.wait.is_some() && !ctx.store.kind().takes_locks() && elsewhere {
         true => Err(Error::restart(
             Restart::TooLong,
@@ -55,7 +56,7 @@ fn require_reach(all_partitions: bool, ctx: &ExecCtx<'_>) -> Result<()> {
 fn initial(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
     let mut counts = Vec::new();
     if sequence.has_counters() {
-        require_reach(true, ctx)?;
+        require_reach(None, ctx)?;
         let key = keys::counter_key(sequence.id);
         let layout = ctx.committed.layout();
         let partitions = layout.map_or(ctx.env.partitions, |layout| layout.first);
@@ -71,11 +72,11 @@ fn initial(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
 
 /// PostgreSQL's `last_value` and `is_called`.
 pub fn position(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
-    require_reach(false, ctx)?;
+    require_reach(Some(sequence.slot()), ctx)?;
     let row = ctx.store.get_for(
         Purpose::Counter,
         &sequence_key(sequence.id),
-        Some(SEQUENCE_SLOT),
+        Some(sequence.slot()),
     )?;
     match SequenceRow::from_bytes(row.as_ref())? {
         Some(row) => Ok(row.position),
@@ -85,7 +86,7 @@ pub fn position(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> 
 
 pub fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {
     ctx.require_present("change a sequence")?;
-    require_reach(false, ctx)?;
+    require_reach(Some(sequence.slot()), ctx)?;
     ctx.step()?;
     let known = ctx.sequences.all.iter().find(|e| e.id == sequence.id);
     let (key, initial) = match known {
@@ -100,7 +101,7 @@ pub fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {
         cycle: sequence.cycle,
         initial,
     };
-    let last = ctx.store.next_value(&key, SEQUENCE_SLOT, series)?;
+    let last = ctx.store.next_value(&key, sequence.slot(), series)?;
     let last = last.ok_or_else(|| exhausted(sequence))?;
     ctx.sequences.last = Some(sequence.meta.oid);
     note(sequence, key, Position { last, called: true }, ctx);
@@ -123,10 +124,10 @@ pub fn set_value(sequence: &Sequence, position: Position, ctx: &mut ExecCtx<'_>)
         );
         return Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
     }
-    require_reach(false, ctx)?;
+    require_reach(Some(sequence.slot()), ctx)?;
     ctx.step()?;
     let key = sequence_key(sequence.id);
-    ctx.store.set_position(&key, SEQUENCE_SLOT, position)?;
+    ctx.store.set_position(&key, sequence.slot(), position)?;
     note(sequence, key, position, ctx);
     Ok(Value::Int8(position.last))
 }
@@ -140,6 +141,7 @@ fn note(sequence: &Sequence, key: Bytes, position: Position, ctx: &mut ExecCtx<'
         id,
         oid,
         key,
+        slot: sequence.slot(),
         position,
         current: position.called.then_some(position.last).or(before),
     });
@@ -194,7 +196,7 @@ pub fn last_value(ctx: &ExecCtx<'_>) -> Result<Value> {
 pub(super) fn restore(ctx: &mut ExecCtx<'_>) -> Result<()> {
     for entry in ctx.sequences.all.iter() {
         ctx.store
-            .set_position(&entry.key, SEQUENCE_SLOT, entry.position)?;
+            .set_position(&entry.key, entry.slot, entry.position)?;
     }
     Ok(())
 }

@@ -286,7 +286,8 @@ fn change_row(
     ctx: &mut ExecCtx<'_>,
     change: impl FnOnce(&mut [Value], &mut ExecCtx<'_>) -> Result<()>,
 ) -> Result<()> {
-    let links = rules.parents.iter().map(|link| &link.child);
+    let links = rules.parents.iter().filter(|link| !link.has_one_home());
+    let links = links.map(|link| &link.child);
     let keys = links.flat_map(|side| side.columns.iter().copied());
     let keys = keys.chain(rules.table.partition_column());
     let routed: Vec<_> = keys.map(|key| (key, row[key].clone())).collect();

@@ -14,6 +14,7 @@ use access::expr_text;
 use kernel_base::error::Result;
 
 const ALL: &str = "all";
+const HOME: &str = "one, the database's home";
 
 #[derive(Debug)]
 pub struct Explain {
@@ -132,7 +133,8 @@ impl Explain {
         if self.options.statistics != Refresh::None {
             return true;
         }
-        let (Plan::Query(query), false, ALL) = (&self.plan, self.writes, &*self.partitions) else {
+        let (Plan::Query(query), false, ALL | HOME) = (&self.plan, self.writes, &*self.partitions)
+        else {
             return false;
         };
         let mut operators = 0;
@@ -188,6 +190,7 @@ pub fn partitions(routing: &Routing, writes: bool) -> String {
             }
         };
         match site {
+            Site::Home(slot) => add(&Expr::Const(Value::Int8((*slot).into()))),
             Site::Key(e) => add(e),
             Site::AnyOf(list) => list.iter().for_each(add),
             Site::Elements(array) => return format!("those of the keys in {}", expr_text(array)),
@@ -202,6 +205,7 @@ pub fn partitions(routing: &Routing, writes: bool) -> String {
     };
     match keys.as_slice() {
         [] if routing.may_leave() => ALL.to_string(),
+        [_] if routing.home().is_some() => format!("{HOME}{more}"),
         [only] => format!("one, of key {only}{more}"),
         several => format!("those of keys {}{more}", several.join(", ")),
     }

@@ -402,7 +402,8 @@ fn site(
     conditions: &[Expr],
     known: &[(usize, Expr)],
 ) -> Option<SiteKeys> {
-    let column = table.partition_column().filter(|_| !table.is_audit())?;
+    // A table with a home gets the plan that it would have if it were spread.
+    let column = table.first_key_column().filter(|_| !table.is_audit())?;
     let resolve = |e: &Expr| match e {
         Expr::Column(c) => known.iter().find(|(k, _)| k == c).map(|(_, v)| v.clone()),
         other if from_outside(other) => Some(other.clone()),

@@ -171,7 +171,7 @@ fn equal_prefix(
             .find(fits)
             .filter(|_| !prefix.equal_columns.contains(column));
         let Some(candidate) = candidate else { break };
-        if table.partition_column() == Some(*column) && !table.is_audit() {
+        if table.partition_column() == Some(*column) {
             prefix.slot_from = Some(prefix.equal.len());
         }
         prefix.used.extend(candidate.condition);

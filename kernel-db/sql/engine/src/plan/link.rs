@@ -46,6 +46,7 @@ pub enum Placement {
     Field(usize),
     /// The index is global, and the key fills it.
     Hashed,
+    /// The key does not tell. The table may have a home.
     Anywhere,
 }
 
@@ -108,9 +109,14 @@ impl Link {
 
     /// True if a child row is always in the partition of its parent row.
     pub fn is_colocated(&self) -> bool {
-        matches!(self.child.placement, Placement::Field(_))
-            && self.child.placement == self.parent.placement
-            && self.child.text_fields.is_empty()
+        self.has_one_home()
+            || matches!(self.child.placement, Placement::Field(_))
+                && self.child.placement == self.parent.placement
+                && self.child.text_fields.is_empty()
+    }
+
+    pub fn has_one_home(&self) -> bool {
+        self.child.table.home.is_some() && self.child.table.home == self.parent.table.home
     }
 
     /// The child column whose value is the partition key of the parent row.

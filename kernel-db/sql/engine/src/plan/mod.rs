@@ -56,7 +56,7 @@ pub use param_uses::ParamUses;
 pub use places::Select;
 pub use pushdown::Unplanned;
 pub use query::{Grouping, GroupingSet, Query, QueryBody, Recursive, SetKind, SortKey, TableLock};
-pub use route::{Routing, Site};
+pub use route::{HomeSlots, Routing, Site};
 pub use rows_call::{Declaration, RowsCall, RowsFunction};
 pub use semi_join::Matches;
 pub use step::{Each, HashKeys, JoinKind, SiteKeys, Source, Step, TABLES_MAX};

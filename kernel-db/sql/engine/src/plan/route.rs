@@ -9,6 +9,8 @@ use kernel_base::transaction::Slot;
 /// How one table access or routine call finds its partition.
 #[derive(Debug, Clone)]
 pub enum Site {
+    /// By the home of a table.
+    Home(Slot),
     /// By the value of an expression over constants and parameters: a partition key.
     Key(Expr),
     /// By one of several values.
@@ -85,6 +87,14 @@ impl Routing {
         self.has(|site| matches!(site, Site::Unknown))
     }
 
+    /// The home of the first table that has one.
+    pub fn home(&self) -> Option<Slot> {
+        self.fixed_sites().find_map(|site| match site {
+            Site::Home(slot) => Some(*slot),
+            _ => None,
+        })
+    }
+
     pub fn may_leave(&self) -> bool {
         self.has(|site| matches!(site, Site::Computed))
     }
@@ -122,6 +132,10 @@ impl Routing {
         let mut slots = Slots::default();
         for site in sites {
             let added = match site {
+                Site::Home(slot) => {
+                    slots.add(*slot);
+                    continue;
+                }
                 Site::Key(expr) => add(expr, false, params, &mut slots),
                 Site::Elements(array) => add(array, true, params, &mut slots),
                 Site::AnyOf(list) => list
@@ -145,6 +159,37 @@ impl Routing {
     }
 }
 
+/// The slots of a function's statements, if it uses a table with a home and needs no partition key.
+#[derive(Clone, Debug, Default)]
+pub struct HomeSlots {
+    slots: Vec<Slot>,
+    home: Option<Slot>,
+    needs_key: bool,
+}
+
+impl HomeSlots {
+    /// Adds a statement. Its computed keys do not count: see [`Routing::may_leave`].
+    pub fn add(&mut self, routing: &Routing) {
+        self.home = self.home.or(routing.home());
+        for site in routing.fixed_sites() {
+            match site {
+                Site::Home(slot) => self.slots.push(*slot),
+                Site::Key(Expr::Const(key)) => self.slots.push(codec::slot(key)),
+                _ => self.needs_key = true,
+            }
+        }
+        let home = self.home;
+        self.slots
+            .sort_unstable_by_key(|slot| (Some(*slot) != home, *slot));
+        self.slots.dedup();
+    }
+
+    /// The home comes first.
+    pub fn get(&self) -> Option<&[Slot]> {
+        (self.home.is_some() && !self.needs_key).then_some(&self.slots)
+    }
+}
+
 /// Slots found so far. Mostly it is one: nothing is allocated for it.
 #[derive(Default)]
 struct Slots {
@@ -154,8 +199,7 @@ struct Slots {
 }
 
 impl Slots {
-    fn add(&mut self, key: &Value) {
-        let slot = codec::slot(key);
+    fn add(&mut self, slot: Slot) {
         if *self.first.get_or_insert(slot) != slot {
             self.others.push(slot);
         }
@@ -186,9 +230,9 @@ fn add(expr: &Expr, is_list: bool, params: &[Value], slots: &mut Slots) -> Resul
         Value::Null => {}
         Value::Array { items, .. } if is_list => {
             let keys = items.iter().filter(|i| !i.is_null());
-            keys.for_each(|key| slots.add(key));
+            keys.for_each(|key| slots.add(codec::slot(key)));
         }
-        value => slots.add(value),
+        value => slots.add(codec::slot(value)),
     }
     Ok(())
 }

@@ -149,7 +149,7 @@ impl<'a> Found<'a> {
                 Source::Table { table, .. } => {
                     self.tables.push(table.id);
                     Decisive::collect(step, &mut self.decisive);
-                    let site = self.step_site(step);
+                    let site = table.home.map_or_else(|| self.step_site(step), Site::Home);
                     self.sites.push(site);
                     self.guard(step);
                 }
@@ -291,9 +291,7 @@ impl<'a> Found<'a> {
     fn insert(&mut self, insert: &Insert) {
         let rules = &insert.rules;
         self.tables.push(rules.table.id);
-        if rules.table.is_audit() {
-            self.slot_site(0);
-        }
+        self.sites.extend(rules.table.home.map(Site::Home));
         // The columns that are the partition keys of the row and of its parents.
         let own = rules
             .table
@@ -458,7 +456,8 @@ impl<'a> Found<'a> {
 
     fn sequence_site(&mut self) {
         self.writes = true;
-        self.slot_site(crate::exec::sequences::SEQUENCE_SLOT);
+        let database = self.catalog.own_database();
+        self.slot_site(database.and_then(|database| database.home).unwrap_or(0));
     }
 
     fn slot_site(&mut self, slot: kernel_base::transaction::Slot) {
@@ -492,7 +491,7 @@ impl<'a> Found<'a> {
         (is_known && nodes <= KEY_NODES_MAX).then_some(key)
     }
 
-    /// None if the function touches no table. Otherwise the parameter that it routes by, if any.
+    /// None if the function needs no partition key. Otherwise the parameter that is its key, if any.
     fn procedure(&mut self, def: &FunctionDef) -> Option<Option<usize>> {
         self.calls = true;
         if def.compiling() {
@@ -509,6 +508,10 @@ impl<'a> Found<'a> {
         }
         if compiled.may_leave() {
             self.sites.push(Site::Computed);
+        }
+        if let Some(slots) = compiled.home_slots() {
+            self.sites.extend(slots.iter().copied().map(Site::Home));
+            return None;
         }
         (!compiled.touches_no_table()).then(|| compiled.partition_param())
     }

@@ -181,9 +181,10 @@ impl Step {
         }
     }
 
-    /// True if the step reads its table only at keys that a subquery gives.
+    /// True if the step reads a spread table only at keys that a subquery gives.
     pub fn has_computed_keys(&self) -> bool {
-        self.site.is_none() && matches!(self.each, Some(Each::Rows(_)))
+        let is_spread = matches!(&self.source, Source::Table { table, .. } if table.home.is_none());
+        is_spread && self.site.is_none() && matches!(self.each, Some(Each::Rows(_)))
     }
 
     /// True if the step can run for one row of the steps before it.

@@ -7,8 +7,8 @@
 
 use std::sync::Arc;
 
-use super::Routing;
 use super::sites::Found;
+use super::{Routing, Site};
 use crate::DataType;
 use crate::bind::constants::{self, Fix, Place};
 use crate::catalog::{
@@ -167,7 +167,11 @@ pub(super) fn stay_local(
     for trigger in BoundTrigger::all(catalog, table, event, |_| true)? {
         found.trigger(&trigger);
     }
-    Ok(matches!(found.finish().0, Routing::Nothing))
+    let is_at_home = |site: &Site| matches!(site, Site::Home(slot) if table.home == Some(*slot));
+    Ok(match found.finish().0 {
+        Routing::Nothing => true,
+        Routing::Sites(sites) => sites.iter().all(is_at_home),
+    })
 }
 
 impl BoundTrigger {

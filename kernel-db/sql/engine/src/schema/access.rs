@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use crate::catalog::Key;
 use kernel_base::error::{Error, Restart};
+use kernel_base::transaction::Slot;
 
 /// Locks are taken in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,8 +19,8 @@ pub enum Lock {
     Catalog(Key),
     /// The rows under a storage id, in the partitions.
     Table(u32),
-    /// The counter of a sequence, by its storage id.
-    Sequence(u32),
+    /// The counter of a sequence, by its storage id and its slot.
+    Sequence(u32, Slot),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +63,12 @@ pub struct SchemaAccess {
     /// The statement is the whole transaction.
     pub is_alone: bool,
     pub key_index_build: KeyIndexBuild,
+    /// The gateway can wait for the move of a table, and then run the statement again.
+    pub may_await_move: bool,
+    /// The storage id of the table for which the last run needs that.
+    pub awaits_move: Option<u32>,
+    /// The partitions that the gateway's node leads. Only a lone statement knows them.
+    pub led_here: Vec<u32>,
     pub read_only: bool,
     /// How long the rows that TRUNCATE removes stay readable.
     pub history_s: u64,
@@ -107,7 +114,7 @@ impl SchemaAccess {
     pub fn want(&mut self, lock: Lock, mode: Mode) -> bool {
         let id = match lock {
             Lock::Catalog(key) => key.oid(),
-            Lock::Table(id) | Lock::Sequence(id) => Some(id),
+            Lock::Table(id) | Lock::Sequence(id, _) => Some(id),
         };
         let is_held = self.held.get(&lock).is_some_and(|held| *held >= mode);
         if is_held || self.is_single_user || id.is_some_and(|id| self.owns(id)) {

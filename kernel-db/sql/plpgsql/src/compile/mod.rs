@@ -22,7 +22,7 @@ use super::scope::{Scopes, Variable};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{ArgMode, Catalog, Dependencies, Flag, FunctionDef};
 use kernel_sql_engine::exec::replay::Site;
-use kernel_sql_engine::plan::Routing;
+use kernel_sql_engine::plan::{HomeSlots, Routing};
 use kernel_sql_engine::prepare::Name;
 use kernel_sql_syntax::plpgsql::ast::{Block, Level, Statement, StatementKind};
 use kernel_sql_types::{DataType, Value};
@@ -64,6 +64,7 @@ pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef, block: &Block) -> Resu
     let late = Some(Box::new(compiler.late_program(block)));
     Ok(Program {
         late,
+        home_slots: HomeSlots::default(),
         ..compiler.finish(Vec::new())
     })
 }
@@ -103,6 +104,7 @@ struct Compiler<'a> {
     /// Depth of exception handlers around the statement being compiled.
     handling: usize,
     sites: Sites,
+    home_slots: HomeSlots,
     /// A statement has a computed partition key.
     may_leave: bool,
     writes: bool,
@@ -130,6 +132,7 @@ impl<'a> Compiler<'a> {
             targets: 0,
             handling: 0,
             sites: Sites::None,
+            home_slots: HomeSlots::default(),
             may_leave: false,
             writes: false,
             deferred: false,
@@ -216,6 +219,7 @@ impl<'a> Compiler<'a> {
             body,
             late: None,
             partition_param,
+            home_slots: self.home_slots,
             may_leave: self.may_leave,
             touches_tables: self.sites != Sites::None || self.may_leave,
             writes: self.writes,
@@ -226,6 +230,7 @@ impl<'a> Compiler<'a> {
     fn note(&mut self, routing: &Routing, writes: bool) {
         self.writes |= writes;
         self.may_leave |= routing.may_leave();
+        self.home_slots.add(routing);
         let site = match routing.single_param() {
             _ if routing.is_free() => return,
             Some(slot) => Sites::Slot(slot),

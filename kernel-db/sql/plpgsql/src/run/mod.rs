@@ -17,6 +17,7 @@ use super::code::{Code, IntoCode, Item, NextRow, Place, Program, ResultShape, Ta
 use super::compile::LateCompiler;
 use super::extra_checks::Severity;
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
 use kernel_sql_engine::catalog::{Procedure, Returned};
 use kernel_sql_engine::exec::arena::Pooled;
 use kernel_sql_engine::exec::compiled::{Rows, push_copy};
@@ -102,6 +103,10 @@ impl Procedure for Program {
 
     fn partition_param(&self) -> Option<usize> {
         self.partition_param
+    }
+
+    fn home_slots(&self) -> Option<&[Slot]> {
+        self.home_slots.get()
     }
 
     fn may_leave(&self) -> bool {

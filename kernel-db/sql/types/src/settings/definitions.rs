@@ -104,6 +104,9 @@ pub(super) static GENERAL: &[Definition] = &[
     fixed(kernel_base::branch::BRANCH_STAMP, "", "string"),
     free(super::HELD_BEFORE, "", "string", positive_real),
     free("dbos.job", "", "string", any),
+    free(super::LAYOUT, "auto", "enum", |v| {
+        one_of(v, &["auto", "home", "spread"])
+    }),
     fixed(kernel_base::context::LOGIN_JOB, "", "string"),
     free("dbos.mount", "", "string", any),
     free("dbos.pipeline_flush", "each", "enum", |v| {

@@ -59,6 +59,8 @@ pub const SIDE_EFFECTS: &str = "dbos.side_effects";
 pub const VERBATIM: &str = "dbos.verbatim";
 /// Whether queries run over batches: `auto`, `on` or `off`.
 pub const BATCHES: &str = "dbos.batches";
+/// The layout of new tables: `home`, `spread`, or `auto` for the database's. It is a table option too.
+pub const LAYOUT: &str = "dbos.layout";
 
 /// 25006 if `setting`, the value of [`SIDE_EFFECTS`], is off. `what` completes "cannot ...".
 pub fn require_side_effects(setting: Option<&str>, what: &str) -> Result<()> {

@@ -1,6 +1,7 @@
 //! Causes each kind of `dbos.problems`, follows the fix that it prints, and sees the problem end.
 
 mod backups;
+mod crowding;
 mod links;
 mod nodes;
 mod services;
@@ -67,6 +68,8 @@ cases! {
     no_worker: services::submit_without_a_worker => [Run("dbos up")];
     node_silent: nodes::lose_one_node => [Run("dbos cluster replace")];
     notify_refused: services::notify_a_full_topic => [Run("dbos job show"), ByHand(services::read_the_topic)];
+    partition_outgrown: crowding::outgrow_the_memory => [Run("dbos sql")];
+    partition_saturated: crowding::saturate_a_database => [Run("dbos sql")];
     replica_damaged: nodes::damage_the_only_copy => MOVE_TO_NEW_CLUSTER;
     replicas_differ: nodes::falsify_two_copies => MOVE_TO_NEW_CLUSTER;
     replicas_missing: nodes::outwait_a_node => [Run("dbos cluster add")];

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::DataType;
 use crate::catalog::Meta;
 use crate::catalog::upgrade::Stripes;
+use kernel_base::transaction::Slot;
 
 /// The type in `CREATE SEQUENCE ... AS type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +47,9 @@ pub struct Sequence {
     pub meta: Meta,
     /// Names the sequence's counters. A restart assigns a new id; see [`Sequence::object_id`].
     pub id: u32,
+    /// The home of its database. Read it through [`Sequence::slot`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home: Option<Slot>,
     pub name: String,
     pub start: i64,
     pub increment: i64,
@@ -66,6 +70,11 @@ pub struct Sequence {
 }
 
 impl Sequence {
+    /// The slot of its row.
+    pub fn slot(&self) -> Slot {
+        self.home.unwrap_or(0)
+    }
+
     /// The id that stays the same for the life of the sequence.
     pub fn object_id(&self) -> u32 {
         self.meta.oid

@@ -41,7 +41,7 @@ impl Range {
     /// None if a value is out of its column's range, so that no row has the key.
     fn of(side: &Side, key: &[Value]) -> Option<Self> {
         let mut from = keys::start(side.table.id, side.index);
-        let mut slot = None;
+        let mut slot = side.table.home;
         for part in &side.parts {
             let value = cast::cast(&key[part.field], part.data_type, CastContext::Assignment);
             let value = value.ok()?;

@@ -20,12 +20,14 @@ fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
         let key = table.primary_key.iter();
         let key: Vec<&str> = key.map(|at| table.columns[*at].name.as_str()).collect();
         let key = (!table.hidden_row_id).then_some(key);
+        let partition_key = key.as_ref().and_then(|key| key.first().copied());
         row!(rows;
             table_id = table.id,
             table_schema = catalog.schema_name(&table.meta),
             table_name = &table.name,
-            partition_key = key.as_ref().and_then(|key| key.first().copied()),
+            partition_key = partition_key.filter(|_| table.home.is_none()),
             primary_key = key.map(|key| key.join(", ")),
+            layout = table.home.map_or("spread", |_| "home"),
         );
     }
 }

@@ -110,7 +110,7 @@ impl Merge {
 
     /// The key of a row in the delta.
     fn delta_key(&self, target: &Target, key: &[u8]) -> Option<Bytes> {
-        let mode = self.base.rules.modes.of(target.rules.table.id);
+        let mode = self.base.rules.modes.of(target.in_branch().id);
         Some(mode.lane(self.record.branch)?.key(key).into())
     }
 
@@ -123,7 +123,7 @@ impl Merge {
     ) -> Result<()> {
         let large = run.iter().filter_map(|row| match &row[..] {
             [_, Value::Bytea(key), _, new] if large_bytes(new) > 0 => {
-                let slot = keys::slot_of_key(&target.rules.table, key);
+                let slot = keys::slot_of_key(target.in_branch(), key);
                 Some((self.delta_key(target, key)?, slot))
             }
             _ => None,
@@ -146,7 +146,7 @@ impl Merge {
             return Err(damaged());
         };
         let branch = self.record.branch;
-        let slot = || keys::slot_of_key(&target.rules.table, key);
+        let slot = || keys::slot_of_key(target.in_branch(), key);
         let small = |value: &Value| match value {
             Value::Bytea(stored) => Some(stored.clone()),
             _ => None,
@@ -161,7 +161,9 @@ impl Merge {
             let place = self.delta_key(target, key).ok_or_else(damaged)?;
             let stored = self.source.store(ctx).get(&place, slot())?.and_then(row_of);
             let stored = rows[1].insert(stored.ok_or_else(damaged)?);
-            let links = self.takes_locks() && self.queues.large_bytes >= LINKED_BYTES_MIN;
+            let links = self.takes_locks()
+                && target.before_move.is_none()
+                && self.queues.large_bytes >= LINKED_BYTES_MIN;
             source = links.then(|| (place, stored.clone()));
         }
         Ok(RowChange {

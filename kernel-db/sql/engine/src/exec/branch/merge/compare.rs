@@ -34,7 +34,7 @@ impl Merge {
                 continue;
             };
             if target.is_merged {
-                keys.extend(run.iter().map(|change| (change.key.clone(), change.slot)));
+                keys.extend(run.iter().map(|change| target.on_trunk(change)));
             }
             runs.push((target, run));
         }
@@ -77,7 +77,8 @@ impl Merge {
         } else if base.is_some() && ours.is_some() {
             self.updated.insert(table.id);
         }
-        let theirs = ctx.store.get_to_write(&change.key, change.slot)?;
+        let (key, slot) = target.on_trunk(change);
+        let theirs = ctx.store.get_to_write(&key, slot)?;
         let theirs = theirs.as_ref();
         if is_same_row(table, base, theirs)? {
             return self.queue(target, change, theirs, ours, ctx);

@@ -12,11 +12,12 @@ use super::conflicts::Subject;
 use crate::catalog::upgrade::is_added_by_upgrade;
 use crate::catalog::{Catalog, FunctionDef, Object, Returned, Table, Trigger, TriggerEvent};
 use crate::exec::branch::{handle_for, row_json};
-use crate::exec::{ExecCtx, eval};
+use crate::exec::{ExecCtx, eval, keys};
 use crate::plan::RowRules;
 use crate::{Value, bind};
 use kernel_base::branch::{Change, Command, Mode, Writer};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
 use kernel_sql_syntax::ddl::options::TriggerState;
 
 /// How a row was written. The default value stands for a read.
@@ -72,6 +73,8 @@ pub(super) struct Target {
     /// Has the role with which expressions and the service's functions run.
     pub catalog: Arc<Catalog>,
     pub rules: RowRules,
+    /// The table as the base and the delta store it, if the trunk has changed its layout since.
+    pub before_move: Option<Arc<Table>>,
     /// False if only the finisher gets the rows.
     pub is_merged: bool,
     /// The rows are calls or locks that wait for the merge.
@@ -119,7 +122,11 @@ impl Merge {
                 }
                 bound = self.bind(&table, Writes::default());
             }
-            target = Some(Rc::new(bound?));
+            let before_move = self.base.then.table_by_id(id).filter(|_| table.id != id);
+            target = Some(Rc::new(Target {
+                before_move: before_move.cloned(),
+                ..bound?
+            }));
         }
         self.targets.all.extend(target.clone());
         self.targets.known.insert((id, writes), target.clone());
@@ -148,9 +155,14 @@ impl Merge {
             return Ok(None);
         };
         let side = self.chosen_side(&then).filter(|_| writes.writer.is_some());
+        // Written rows are compared one by one, so they can follow a move. Ranges cannot.
+        let follows_move = writes.writer.is_some() && self.is_of_user(id);
         let reason = match self.today.table_by_oid(then.meta.oid) {
             None => "the trunk has dropped the table".to_owned(),
-            Some(table) if table.id != id => {
+            Some(table) if table.moved_from.contains(&id) && !follows_move => {
+                "the trunk has changed the layout of the table".to_owned()
+            }
+            Some(table) if table.id != id && !table.moved_from.contains(&id) => {
                 "the trunk has truncated or rewritten the table".to_owned()
             }
             Some(table) if !has_columns_of(table, &then) => {
@@ -192,10 +204,10 @@ impl Merge {
                 }
                 old == *new
             };
-            then.triggers.iter().any(is_same) && !self.has_new_body(table, new)
+            then.triggers.iter().any(is_same) && !self.has_new_body(then, new)
         };
         let is_exempt =
-            |trigger: &Trigger| !self.is_of_user(table.id) && is_added_by_upgrade(table, trigger);
+            |trigger: &Trigger| !self.is_of_user(then.id) && is_added_by_upgrade(table, trigger);
         let mut fired = table.triggers.iter().filter(|trigger| writes.fire(trigger));
         fired.find(|trigger| !has_run(trigger) && !is_exempt(trigger))
     }
@@ -294,6 +306,7 @@ impl Merge {
         Ok(Target {
             number: self.targets.all.len(),
             rules: row_rules,
+            before_move: None,
             is_merged: mode.is_merged(),
             is_pending: mode == Mode::Empty,
             is_of_user: mode == Mode::Plain,
@@ -317,6 +330,21 @@ pub(super) fn has_columns_of(table: &Table, then: &Table) -> bool {
 }
 
 impl Target {
+    /// The definition that gives the slots of the base's and the delta's rows.
+    pub fn in_branch(&self) -> &Table {
+        self.before_move.as_ref().unwrap_or(&self.rules.table)
+    }
+
+    /// The key and the slot of the trunk's row for a change of the branch.
+    pub fn on_trunk(&self, change: &Change) -> (Bytes, Option<Slot>) {
+        if self.before_move.is_none() {
+            return (change.key.clone(), change.slot);
+        }
+        let key = keys::with_storage_id(self.rules.table.id, &change.key);
+        let slot = keys::slot_of_key(&self.rules.table, &key);
+        (key, slot)
+    }
+
     pub fn decode(&self, stored: Option<&Bytes>) -> Result<Option<Vec<Value>>> {
         stored.map(|stored| self.rules.decode(stored)).transpose()
     }
