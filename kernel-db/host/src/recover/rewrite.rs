@@ -158,16 +158,15 @@ fn undo(replica: &Replica, cut: u64, newest: u64) -> Result<usize> {
 }
 
 fn advance_sequences(replicas: &[Replica], cut: u64, newest: u64) -> Result<()> {
-    let rows = sequences::advanced(replicas, cut)?.into_iter();
-    let ops = rows.map(|(key, row)| put(key, row.to_bytes())).collect();
-    append(
-        &replicas[sequences::GROUP].store,
-        newest,
-        AppliedEntry {
-            ops,
+    for (group, rows) in sequences::advanced(replicas, cut)? {
+        let ops = rows.into_iter().map(|(key, row)| put(key, row.to_bytes()));
+        let entry = AppliedEntry {
+            ops: ops.collect(),
             ..AppliedEntry::default()
-        },
-    )
+        };
+        append(&replicas[group].store, newest, entry)?;
+    }
+    Ok(())
 }
 
 /// Leaves the decisions with which the running node resolves the `pending` parts: none after the

@@ -1,7 +1,7 @@
 //! Moves each sequence past the values that its columns hold.
 //!
-//! `nextval` is a commit of its own in partition 0. It can be lost while the row that has its value
-//! survives in another partition.
+//! `nextval` commits in the sequence's partition alone. It can be lost while the row that has its
+//! value survives in another partition.
 
 use std::collections::BTreeMap;
 
@@ -19,24 +19,27 @@ use kernel_storage::StateSnapshot;
 
 use super::survivor::Replica;
 
-/// The group of partition 0, which stores all sequences.
-pub const GROUP: usize = 1;
+/// The new rows of one group's sequences, by their keys.
+pub type Advanced = BTreeMap<Bytes, SequenceRow>;
 
-/// The new rows of the sequences that are behind. The replicas must be back at `cut`.
-pub fn advanced(replicas: &[Replica], cut: u64) -> Result<BTreeMap<Bytes, SequenceRow>> {
+/// The sequences that are behind, by their groups. The replicas must be back at `cut`.
+pub fn advanced(replicas: &[Replica], cut: u64) -> Result<BTreeMap<usize, Advanced>> {
     let mut catalog = Catalog::new();
     replicas[SYSTEM as usize].each_row(&meta_key(b"object/"), |_, row| {
         catalog.install(Object::from_bytes(&row.value)?);
         Ok(())
     })?;
-    // No older row has a value whose `nextval` is lost.
-    let kept_until = replicas[GROUP].evidence.covered_ts.min(cut);
-    let since = kept_until.saturating_sub(CLOCKS_APART_US.unsigned_abs());
+    let recorded = catalog.layout().map(|layout| layout.partitions as usize);
+    let partitions = recorded.unwrap_or(replicas.len() - 1);
     let prepared = prepared_rows(replicas)?;
-    let mut advanced = BTreeMap::new();
+    let mut advanced: BTreeMap<usize, Advanced> = BTreeMap::new();
     for sequence in catalog.objects().filter_map(Object::as_sequence) {
+        let group = usize::from(sequence.slot()) % partitions + 1;
+        // No older row has a value whose `nextval` is lost.
+        let kept_until = replicas[group].evidence.covered_ts.min(cut);
+        let since = kept_until.saturating_sub(CLOCKS_APART_US.unsigned_abs());
         let key = sequence_key(sequence.id);
-        let stored = replicas[GROUP].store.get(&key)?.map(|row| row.value);
+        let stored = replicas[group].store.get(&key)?.map(|row| row.value);
         let stored = SequenceRow::from_bytes(stored.as_ref())?;
         // Without a row, a sequence with counters follows those of all partitions.
         if sequence.cycle || sequence.has_counters() && stored.is_none() {
@@ -75,14 +78,15 @@ pub fn advanced(replicas: &[Replica], cut: u64) -> Result<BTreeMap<Bytes, Sequen
             own.try_for_each(|(_, row)| visit(row))?;
         }
         if position != before {
-            advanced.insert(key, SequenceRow::after(stored, position));
+            let row = SequenceRow::after(stored, position);
+            advanced.entry(group).or_default().insert(key, row);
         }
     }
     Ok(advanced)
 }
 
-/// The rows that may still commit. A large transaction also prepares in partition 0, after its calls
-/// of `nextval`, so its staged rows do not matter.
+/// The rows that may still commit. A large transaction has rows in the sequence's partition too,
+/// and prepares there after its calls of `nextval`, so its staged rows do not matter.
 fn prepared_rows(replicas: &[Replica]) -> Result<Vec<(Bytes, Bytes)>> {
     let mut rows = Vec::new();
     for replica in replicas {

@@ -148,12 +148,9 @@ fn spread(database: &str, table: &Table) -> String {
     let name = qualified(&table.schema, &table.name);
     let sql = format!("ALTER TABLE {name} SET (dbos.layout = spread)");
     // Users choose these names. A backquote in one must not end the command early.
-    let word = |text: &str| {
-        Some(shlex::try_quote(text).ok()?.into_owned()).filter(|_| !text.contains('`'))
-    };
-    match word(&format!("--database={database}")).zip(word(&sql)) {
-        Some((database, sql)) => format!("`dbos sql {database} -c {sql}`"),
-        None => "set its option dbos.layout to spread".to_string(),
+    match shlex::try_join(["dbos", "sql", "-d", database, "-c", &sql]) {
+        Ok(command) if !command.contains('`') => format!("`{command}`"),
+        _ => "set its option dbos.layout to spread".to_string(),
     }
 }
 
@@ -184,30 +181,25 @@ pub(super) fn saturated(catalog: &Catalog, loads: &Rows, keys: &Rows) -> Vec<Pro
         }
     }
     causes.retain(|_, (rate, _)| *rate >= CAUSE_MIN * all_per_s);
-    let problem = |((partition, database, key), (rate, names)): (
-        (i64, &str, Option<&str>),
-        (f64, Vec<&str>),
-    )| {
-        let (subject, fix) = match key {
-            Some(key) => (format!("key {key} in {database}"), OTHER_KEY.to_string()),
-            None => (
-                format!("database {database}"),
-                spread_busiest(catalog, database, &names),
-            ),
-        };
+    let mut problems = Vec::new();
+    for ((partition, database, key), (rate, names)) in causes {
+        let subject = key.map_or_else(
+            || format!("database {database}"),
+            |key| format!("key {key} in {database}"),
+        );
         let cause = format!(
-            "{subject} saturates partition {partition} with {rate:.0} statements a second, most of \
-             them on {}, while another partition has room",
+            "{subject} saturates partition {partition} with {rate:.0} statements a second, mainly \
+             on {}, while another partition has room",
             names[0]
         );
-        Problem::new(
-            NodeProblem::PartitionSaturated.name(),
-            &subject,
-            &cause,
-            &fix,
-        )
-    };
-    causes.into_iter().map(problem).collect()
+        let fix = match key {
+            Some(_) => OTHER_KEY.to_string(),
+            None => spread_busiest(catalog, database, &names),
+        };
+        let kind = NodeProblem::PartitionSaturated.name();
+        problems.push(Problem::new(kind, &subject, &cause, &fix));
+    }
+    problems
 }
 
 /// `names` are tables and functions of the database, the most used first.

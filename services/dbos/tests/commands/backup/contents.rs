@@ -13,9 +13,13 @@ use super::{DIGEST, Site, fill, tree};
 async fn every_kind_of_object_is_restored_into_another_shape() {
     let site = Site::new("--nodes 1 --partitions 3");
     site.sql("default", include_str!("objects.sql"));
+    site.sql("default", "CREATE DATABASE takes_partition_0");
     site.sql("default", "CREATE DATABASE other");
     let other = connect(&site.url("default", 1, "dbos", "other")).await;
     query(&other, "CREATE TABLE t AS SELECT 42 AS n").await;
+    let at_home = "CREATE TABLE item (id serial PRIMARY KEY, name text UNIQUE);
+                   INSERT INTO item (name) VALUES ('a'), ('b'), ('c')";
+    query(&other, at_home).await;
     query(&other, "CREATE TEMP TABLE passing AS SELECT 1 AS n").await;
     site.run("backup create b --pace 100");
     for path in tree(&site.path("b")).into_iter().chain([site.path("b")]) {
@@ -40,6 +44,12 @@ async fn every_kind_of_object_is_restored_into_another_shape() {
 
     let other = connect(&site.url("copy", 3, "dbos", "other")).await;
     assert_eq!(query(&other, "SELECT n FROM t").await, "42");
+    let next =
+        "INSERT INTO item (name) VALUES ('d') RETURNING id || ' ' || dbos.partition_of('item', 0)";
+    assert_eq!(query(&other, next).await, "4 1");
+    let by_name = "SELECT id FROM item WHERE name = 'c'";
+    assert_eq!(query(&other, by_name).await, "3");
+    site.run("cluster check --name copy");
     let temporary = "SELECT count(*) FROM pg_class WHERE relname = 'passing'";
     assert_eq!(query(&other, temporary).await, "0");
     let ann = connect(&site.url("copy", 1, "ann", "dbos")).await;
