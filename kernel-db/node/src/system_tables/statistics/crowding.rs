@@ -219,3 +219,41 @@ fn spread_busiest(catalog: &Catalog, database: &str, names: &[&str]) -> String {
         ),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The subjects of the problems if the loop of partition 0 has this utilisation, and that of
+    /// partition 1 the other. Key 7 of partition 0 has `rate` of 1,000 statements a second.
+    fn subjects(utilisations: [f64; 2], rate: f64) -> Vec<String> {
+        let load = |(partition, utilisation)| {
+            vec![
+                Value::Float8(utilisation),
+                Value::Float8(500.0),
+                Value::Int4(partition),
+            ]
+        };
+        let loads = (0..).zip(utilisations).map(load).collect();
+        let key = vec![
+            Value::Int4(0),
+            "7".into(),
+            "public.t".into(),
+            Value::Float8(rate),
+            "shop".into(),
+        ];
+        let problems = saturated(&Catalog::new(), &loads, &vec![key]);
+        problems
+            .into_iter()
+            .map(|problem| problem.subject)
+            .collect()
+    }
+
+    #[test]
+    fn a_key_is_named_only_if_it_fills_its_loop_while_another_has_room() {
+        assert_eq!(subjects([0.95, 0.1], 600.0), ["key 7 in shop"]);
+        assert!(subjects([0.95, 0.1], 100.0).is_empty());
+        assert!(subjects([0.95, 0.8], 600.0).is_empty());
+        assert!(subjects([0.1, 0.95], 600.0).is_empty());
+    }
+}
