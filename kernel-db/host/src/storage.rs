@@ -51,7 +51,7 @@ pub fn open(config: &NodeConfig, dir: &DataDir, open_log: OpenLog<'_>) -> Result
     let number = u32::try_from(config.node_id)
         .map_err(|_| Error::new(sqlstate::CONFIG_FILE_ERROR, "node_id is too large"))?;
     let log = open_log(&dir.log(), Identity { cluster, number })?;
-    let rocks = shared(config);
+    let rocks = shared(config).with_pauses(memory::is_short);
     let node = Arc::new(Shared::new(config, certificates, versions));
     let log = with_segments(log, &rocks)?;
     let overflow = with_overflow(log, config, dir)?;

@@ -20,6 +20,7 @@ use super::gaps::Gaps;
 use super::pins::Pins;
 use super::recent_index::Chunks;
 use super::recent_rows::RecentRows;
+use super::rocks::Pacer;
 use super::rocks::reference::{is_reference, value_len};
 use super::rocks::sizes::Growth;
 use super::sorted_run::{RunRow, SortedRuns};
@@ -119,6 +120,13 @@ impl Recent {
     /// bytes that were not.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Frees the memory, which for many single rows takes milliseconds.
+    pub(super) fn free(self, pacer: &Pacer) {
+        self.current.into_iter().for_each(|_| pacer.step());
+        self.history.into_iter().for_each(|_| pacer.step());
+        self.sessions.into_iter().for_each(|_| pacer.step());
     }
 
     pub(super) fn superseded(&self) -> Superseded {

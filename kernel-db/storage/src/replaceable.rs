@@ -23,7 +23,7 @@ use super::state::{
     AppliedEntry, Checkpoint, Ended, Reading, StateMeta, StateSnapshot, StateStore, Versioned,
 };
 use super::transfer::{INCOMING, Manifest, OUTGOING, damaged, incoming_dir, outgoing_dir};
-use crate::rocks::{RowsDigest, ScrubStep};
+use crate::rocks::{NoPauses, RowsDigest, ScrubStep};
 use kernel_base::column_cache::TableCache;
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 use kernel_base::pushdown::RowBatch;
@@ -228,6 +228,21 @@ impl ReplaceableState {
     /// See [`RocksState::total_bytes`].
     pub fn total_bytes(&self) -> u64 {
         self.held().state.total_bytes()
+    }
+
+    /// See [`RocksState::flush_with_pauses`].
+    pub fn flush_with_pauses(&self) -> Result<()> {
+        self.held().state.flush_with_pauses()
+    }
+
+    /// See [`RocksState::suspend_pauses`].
+    pub fn suspend_pauses(&self) -> NoPauses {
+        self.held().state.suspend_pauses()
+    }
+
+    /// See [`RocksState::hurry_spills`].
+    pub fn hurry_spills(&self) {
+        self.held().state.hurry_spills();
     }
 
     /// See [`RocksState::reclaim`].

@@ -36,6 +36,7 @@ mod notify;
 mod numbers;
 mod ordinary;
 mod overload;
+mod pacing;
 mod past;
 mod paths;
 mod pipeline;

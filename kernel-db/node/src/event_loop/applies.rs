@@ -100,6 +100,9 @@ impl EventLoop {
         if self.applies.bytes.get() > 0 || groups.values().any(is_at_thread) {
             self.hand_over_applies();
         }
+        if let Some(group) = groups.values().find(|group| is_at_thread(group)) {
+            group.store.hurry_spills();
+        }
     }
 
     fn apply_step(&self, number: u32, group: &Group) {

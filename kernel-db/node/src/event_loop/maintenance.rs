@@ -294,7 +294,7 @@ impl Maintenance {
         let disk = self.event_loop.disk_watch();
         let flush = move || {
             let _work = disk.state_work.begin();
-            work.flush()
+            work.flush_with_pauses()
         };
         match spawn_blocking(flush).await {
             Ok(Ok(())) => self

@@ -570,6 +570,11 @@ impl EventLoop {
 
     /// Lets the threads finish; nothing is accepted afterwards.
     pub fn stop(&self) {
+        let groups = self.groups();
+        let _waiting = groups
+            .values()
+            .next()
+            .map(|group| group.store.suspend_pauses());
         self.hand_over_applies();
         self.threads.borrow_mut().stop();
     }

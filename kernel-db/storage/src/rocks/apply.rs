@@ -7,6 +7,7 @@ use bytes::Bytes;
 use rocksdb::WriteBatch;
 
 use super::keys::{FORGETFUL, PINS, rocks_error};
+use super::pacing::Background;
 use super::rows::{read_ascending, read_row, read_rows};
 use super::shared::BLOB_BYTES_MIN;
 use super::values::VALUE_BYTES_MIN;
@@ -24,6 +25,8 @@ use kernel_base::journal::is_journal_key;
 /// While all partitions together are over their bound, those with more than this, or more than
 /// their share, spill.
 const RECENT_BYTES_MIN: usize = 1 << 20;
+/// A spill that may pause is a file from this size on, because a memtable's flush cannot pause.
+const PACED_FILE_BYTES_MIN: usize = 1 << 20;
 /// Changes written under one lock of the recent ones, which readers on the event loop may wait for.
 const LOCK_OPS: usize = 16;
 
@@ -95,6 +98,8 @@ fn keep_responses(recent: &mut Recent, entry: &AppliedEntry) {
 impl RocksState {
     /// See `StateStore::apply`.
     pub(super) fn apply_all(&self, entries: &[AppliedEntry]) -> Result<()> {
+        // Before the lock, which a flush that pauses may hold.
+        self.shared.pacing.note_entries(entries);
         let mut writer = self.lock_writer();
         let mut meta = self.meta();
         let start = meta.applied_index;
@@ -288,7 +293,15 @@ impl RocksState {
             batch.put(PINS, pins.to_bytes());
         }
         self.raise_purge_watermark(entries)?;
-        apply_rare(&self.db, batch, entries, &meta, self.next_run(true)?)?;
+        let pacer = self.shared.pacing.pacer(Background::Spill);
+        apply_rare(
+            &self.db,
+            batch,
+            entries,
+            &meta,
+            self.next_run(true)?,
+            &pacer,
+        )?;
         if let Some(pins) = pins {
             self.retention.set_pins(pins);
         }
@@ -342,14 +355,18 @@ impl RocksState {
         let recent = self.read_recent();
         let meta = self.meta();
         self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
+        let pacer = self.shared.pacing.pacer(Background::Spill);
+        let mut file_bytes_min = self.shared.file_bytes_min;
+        if pacer.may_pause() {
+            file_bytes_min = file_bytes_min.min(PACED_FILE_BYTES_MIN);
+        }
         // I8: rows, history, sessions and the applied index are one atomic write.
         // A flush gives large values files of their own at once; out of a file of all records they would be copied once more.
-        let by_flush =
-            recent.bytes() < self.shared.file_bytes_min || recent.is_of_large(BLOB_BYTES_MIN);
+        let by_flush = recent.bytes() < file_bytes_min || recent.is_of_large(BLOB_BYTES_MIN);
         if by_flush {
             if recent.bytes() > 0 {
                 let run = self.next_run(!recent.ended_after(0).is_empty())?;
-                spill_as_batch(&self.db, &recent, &meta, run)?;
+                spill_as_batch(&self.db, &recent, &meta, run, &pacer)?;
                 self.spilled.store(meta.applied_index, Ordering::SeqCst);
                 writer.unflushed = true;
             }
@@ -359,7 +376,14 @@ impl RocksState {
             }
             let options = self.shared.options();
             let run = self.next_run(false)?;
-            spill_as_file(&self.db, (&options, &self.spill_path), &recent, &meta, run)?;
+            spill_as_file(
+                &self.db,
+                (&options, &self.spill_path),
+                &recent,
+                &meta,
+                run,
+                &pacer,
+            )?;
             self.spilled.store(meta.applied_index, Ordering::SeqCst);
         }
         drop(recent);
@@ -372,8 +396,10 @@ impl RocksState {
             let growth = spilled.growth().clone();
             self.unflushed().push_back((meta.applied_index, growth));
         }
-        drop(spilled);
+        spilled.free(&pacer);
         self.count(writer, 0);
+        let files = self.property("rocksdb.num-files-at-level0");
+        self.shared.pacing.note_files(files);
         Ok(())
     }
 

@@ -11,7 +11,7 @@
 //! `RECENT_BYTES_MIN` per partition beyond that), plus one `apply` call each.
 //!
 //! Reads take a timestamp, so there are no snapshot objects. `runs.rs` has the old versions, `expiry.rs`
-//! their end, and `values.rs` the large values.
+//! their end, `values.rs` the large values, and `pacing.rs` the pauses of spills and compactions.
 
 mod amended;
 mod apply;
@@ -20,6 +20,7 @@ mod copy;
 mod expiry;
 mod garbage;
 mod keys;
+mod pacing;
 mod past;
 #[cfg(test)]
 mod pin_tests;
@@ -59,6 +60,8 @@ use self::keys::{
     FORGETFUL, META, WATERMARK, be_u64, decode_meta, evicted_key, read_meta, rocks_error,
     session_key,
 };
+pub use self::pacing::NoPauses;
+pub(crate) use self::pacing::Pacer;
 use self::reclaim::Reclaim;
 use self::reference::{is_reference, value_len};
 pub use self::scrub::{RowsDigest, ScrubStep};
@@ -196,6 +199,26 @@ impl RocksState {
             write(&state.db, batch)?;
         }
         Ok(state)
+    }
+
+    /// As `StateStore::flush`, if nobody waits for it.
+    pub fn flush_with_pauses(&self) -> Result<()> {
+        let mut writer = self.lock_writer();
+        self.spill(&mut writer)?;
+        if std::mem::take(&mut writer.unflushed) {
+            self.db.flush().map_err(rocks_error)?;
+        }
+        Ok(())
+    }
+
+    /// Ends the pauses of the node's spills and compactions, also of those that are running.
+    pub fn suspend_pauses(&self) -> NoPauses {
+        self.shared.pacing.suspend()
+    }
+
+    /// A request waits for apply, so the node's spills do not pause for a moment.
+    pub fn hurry_spills(&self) {
+        self.shared.pacing.note_request();
     }
 
     /// Keeps the sum over all partitions.
@@ -476,12 +499,8 @@ impl StateStore for RocksState {
     }
 
     fn flush(&self) -> Result<()> {
-        let mut writer = self.lock_writer();
-        self.spill(&mut writer)?;
-        if std::mem::take(&mut writer.unflushed) {
-            self.db.flush().map_err(rocks_error)?;
-        }
-        Ok(())
+        let _waiting = self.suspend_pauses();
+        self.flush_with_pauses()
     }
 
     fn newest_requests(&self) -> Result<Vec<(u128, u64)>> {
@@ -554,6 +573,7 @@ impl StateStore for RocksState {
 
 impl Drop for RocksState {
     fn drop(&mut self) {
+        let _waiting = self.suspend_pauses();
         let mut writer = self.lock_writer();
         // What cannot be spilled is in the log, and is replayed from there.
         let _ = self.spill(&mut writer);

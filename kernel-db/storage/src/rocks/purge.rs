@@ -62,6 +62,7 @@ impl RocksState {
     /// Rewrites all files without deleted records, stored responses, and the history up to the
     /// purge watermark that no pin sees. It blocks, and apply continues meanwhile.
     pub(crate) fn purge(&self) -> Result<()> {
+        let _waiting = self.suspend_pauses();
         let watermark = self.purged_ts.load(Ordering::SeqCst);
         self.flush()?;
         if !self.expire(watermark)? {

@@ -26,7 +26,6 @@ use super::garbage::{Estimate, Scan};
 use super::keys::rocks_error;
 use super::shared::BLOB_GC_AGE_CUTOFF;
 use crate::files::require_free_bytes;
-use crate::state::StateStore;
 use kernel_base::error::{Error, Result};
 
 /// A store is compacted when one part in this many is garbage.
@@ -152,7 +151,7 @@ impl RocksState {
         }
         let previous = self.reclaim.previous.lock();
         let _previous = previous.unwrap_or_else(PoisonError::into_inner);
-        self.flush()?;
+        self.flush_with_pauses()?;
         self.require_room_to_compact()?;
         self.compact(0.0)?;
         // Each gap costs a scan a seek, which now spares it nothing.

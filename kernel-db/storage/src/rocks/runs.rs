@@ -18,6 +18,7 @@ use prost::encoding::{decode_varint, encode_varint};
 use rocksdb::{DB, DBRawIterator, ReadOptions};
 
 use super::keys::{RUN, be_u64, corrupt, decode_row, rocks_error};
+use super::pacing::Pacer;
 use super::past::AsOf;
 use super::shared::BLOB_BYTES_MIN;
 use super::write::Record;
@@ -126,16 +127,24 @@ pub(super) fn each_version<'p>(
 pub(super) fn run_records(
     mut versions: Vec<&Past>,
     index: u64,
+    pacer: &Pacer,
     record: &mut Record<'_>,
 ) -> Result<()> {
     let Some(latest) = versions.iter().map(|past| past.end).max() else {
         return Ok(());
     };
     // The stable sort only merges stretches that are in order, as those of a large commit are.
-    versions.sort_by(|a, b| (&a.key, a.end).cmp(&(&b.key, b.end)));
-    versions.dedup_by(|a, b| (a.end, &a.key) == (b.end, &b.key));
+    versions.sort_by(|a, b| {
+        pacer.step();
+        (&a.key, a.end).cmp(&(&b.key, b.end))
+    });
+    versions.dedup_by(|a, b| {
+        pacer.step();
+        (a.end, &a.key) == (b.end, &b.key)
+    });
     let (run, mut page, mut previous) = (RunId(latest, index), Vec::new(), None);
     for (number, past) in (1..).zip(&versions) {
+        pacer.step();
         let row = [&past.row.ts.to_be_bytes()[..], &past.row.value];
         push_version(&mut page, previous, (&past.key, past.end), row);
         previous = Some(&past.key[..]);

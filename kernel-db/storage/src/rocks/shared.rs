@@ -10,6 +10,7 @@ use rocksdb::{
 };
 
 use super::keys::rocks_error;
+use super::pacing::{PacedCompactions, Pacing};
 use crate::column_cache::RowGroups;
 use crate::segments::Placed;
 use crate::{AppliedEntry, ApplyObserver, StateStore};
@@ -63,6 +64,7 @@ pub struct RocksShared {
     placed: Arc<Placed>,
     pub(super) row_groups: Arc<RowGroups>,
     observer: Option<Arc<dyn ApplyObserver>>,
+    pub(super) pacing: Arc<Pacing>,
 }
 
 impl RocksShared {
@@ -88,6 +90,7 @@ impl RocksShared {
             placed: Arc::default(),
             row_groups: Arc::new(RowGroups::new(0, || false)),
             observer: None,
+            pacing: Pacing::new(None),
         }
     }
 
@@ -97,6 +100,19 @@ impl RocksShared {
     pub fn with_column_cache(self, bytes: usize, is_memory_short: fn() -> bool) -> Self {
         let row_groups = Arc::new(RowGroups::new(bytes, is_memory_short));
         Self { row_groups, ..self }
+    }
+
+    /// Lets spills and compactions pause for the event loops. A spill does not while
+    /// `is_memory_short`.
+    #[must_use]
+    pub fn with_pauses(self, is_memory_short: fn() -> bool) -> Self {
+        let pacing = Pacing::new(Some(is_memory_short));
+        Self { pacing, ..self }
+    }
+
+    /// How often spills and compactions have paused.
+    pub fn pauses(&self) -> u64 {
+        self.pacing.pauses()
     }
 
     /// Sizes each store's buffers for so many partitions.
@@ -183,6 +199,7 @@ impl RocksShared {
         let mut options = self.options();
         let later = self.opened.fetch_add(1, Ordering::Relaxed) % MERGES_APART;
         options.set_level_zero_file_num_compaction_trigger((FILES_MERGED + later) as i32);
+        options.set_compaction_filter_factory(PacedCompactions(Arc::clone(&self.pacing)));
         let options = (options.get_options_from_string(FRESH_MANIFEST)).map_err(rocks_error)?;
         DB::open(&options, path).map_err(rocks_error)
     }

@@ -13,6 +13,7 @@ use super::keys::{
     CURRENT, MEMBERS, META, NEWEST, current_key, encode_meta, encode_row, evicted_key, newest_key,
     rocks_error, session_key,
 };
+use super::pacing::Pacer;
 use super::rows::read_row;
 use super::runs::run_records;
 use super::sessions::{Newest, note_stored};
@@ -41,7 +42,13 @@ pub(crate) struct NextRun {
 }
 
 impl NextRun {
-    fn write(&self, new: &[Past], meta: &StateMeta, record: &mut Record<'_>) -> Result<()> {
+    fn write(
+        &self,
+        new: &[Past],
+        meta: &StateMeta,
+        pacer: &Pacer,
+        record: &mut Record<'_>,
+    ) -> Result<()> {
         if new.is_empty() {
             return Ok(());
         }
@@ -49,7 +56,7 @@ impl NextRun {
             record(page, None)?;
         }
         let all = new.iter().chain(&self.versions).collect();
-        run_records(all, meta.applied_index, record)
+        run_records(all, meta.applied_index, pacer, record)
     }
 }
 
@@ -58,10 +65,12 @@ fn records(
     db: &DB,
     (recent, meta): (&Recent, &StateMeta),
     run: NextRun,
+    pacer: &Pacer,
     record: &mut Record<'_>,
 ) -> Result<()> {
     let (mut key, mut value) = (Vec::new(), Vec::new());
     for row in recent.rows() {
+        pacer.step();
         key.clear();
         key.push(CURRENT);
         key.extend_from_slice(row.key());
@@ -72,9 +81,13 @@ fn records(
     }
     record(META, Some(&encode_meta(meta)))?;
     let mut replies: Vec<_> = recent.replies().collect();
-    replies.sort_unstable_by_key(|(place, _)| **place);
+    replies.sort_unstable_by_key(|(place, _)| {
+        pacer.step();
+        **place
+    });
     let mut newest = Newest::new();
     for ((session, _), (number, _)) in &replies {
+        pacer.step();
         note_stored(db, &mut newest, *session, *number)?;
     }
     record(NEWEST, Some(&meta.applied_index.to_be_bytes()))?;
@@ -82,13 +95,14 @@ fn records(
         record(&newest_key(session), Some(&number.to_be_bytes()))?;
     }
     for ((session, place), (number, reply)) in replies {
+        pacer.step();
         let key = session_key(*session, *place);
         value.clear();
         value.extend_from_slice(&number.to_be_bytes());
         value.extend_from_slice(reply);
         record(&key, Some(&value))?;
     }
-    run.write(recent.ended_after(0), meta, record)
+    run.write(recent.ended_after(0), meta, pacer, record)
 }
 
 fn fill_row<'v>(value: &'v mut Vec<u8>, (ts, row): (u64, &[u8])) -> &'v [u8] {
@@ -104,11 +118,12 @@ pub(crate) fn spill_as_batch(
     recent: &Recent,
     meta: &StateMeta,
     run: NextRun,
+    pacer: &Pacer,
 ) -> Result<()> {
     // One that grows copies what it holds, again and again. It gets what was written and, as history, what that replaced; room that is
     // not used costs nothing.
     let mut batch = WriteBatch::with_capacity_bytes(2 * recent.bytes());
-    records(db, (recent, meta), run, &mut into(&mut batch))?;
+    records(db, (recent, meta), run, pacer, &mut into(&mut batch))?;
     write(db, batch)
 }
 
@@ -130,10 +145,11 @@ pub(crate) fn spill_as_file(
     recent: &Recent,
     meta: &StateMeta,
     run: NextRun,
+    pacer: &Pacer,
 ) -> Result<()> {
     let mut file = SstFileWriter::create(options);
     file.open(path).map_err(rocks_error)?;
-    records(db, (recent, meta), run, &mut |key, value| {
+    records(db, (recent, meta), run, pacer, &mut |key, value| {
         match value {
             Some(value) => file.put(key, value),
             None => file.delete(key),
@@ -168,6 +184,7 @@ pub(crate) fn apply_rare(
     entries: &[&AppliedEntry],
     meta: &StateMeta,
     run: NextRun,
+    pacer: &Pacer,
 ) -> Result<()> {
     let mut gather = Gather {
         db,
@@ -192,7 +209,7 @@ pub(crate) fn apply_rare(
         gather.put(MEMBERS.to_vec(), meta.members.to_vec());
     }
     gather.sort_in();
-    run.write(&gather.ended, meta, &mut into(&mut gather.batch))?;
+    run.write(&gather.ended, meta, pacer, &mut into(&mut gather.batch))?;
     write(db, gather.batch)
 }
 
