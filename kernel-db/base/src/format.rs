@@ -24,6 +24,8 @@ pub enum Format {
     ColumnCollations,
     /// `FunctionOptions::follows_built_in`.
     BuiltInNames,
+    /// `SequenceRow::is_ceiling`, `Work::EndReservations` and `Findings::values`.
+    SequenceReservations,
     /// `Database::had_roles`.
     DroppedRoles,
     /// `Quotas::statement_timeout`.
@@ -60,6 +62,7 @@ impl Format {
             Self::LongChecksums => 16,
             Self::ColumnCollations => 16,
             Self::BuiltInNames => 16,
+            Self::SequenceReservations => 16,
             Self::DroppedRoles => 16,
             Self::TimeoutQuotas => 16,
             Self::RollbackAmendments => 16,

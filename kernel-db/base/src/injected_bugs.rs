@@ -15,6 +15,8 @@ pub enum InjectedBug {
     ForgottenSessionWrite,
     /// A new leader's clock starts above the last commit, not above what readers were promised (I13).
     ForgottenReadCeiling,
+    /// A leader counts ahead of a sequence's row, so the next leader repeats those values.
+    SequenceCeilingNotLogged,
     /// A leader that returns goes on with the overlay that it had (I6).
     OverlayKept,
     /// Replies leave when their entry is proposed (I4).
@@ -151,11 +153,15 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 56] = [
+    pub const ALL: [(&'static str, InjectedBug); 57] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
         ("forgotten-read-ceiling", Self::ForgottenReadCeiling),
+        (
+            "sequence-ceiling-not-logged",
+            Self::SequenceCeilingNotLogged,
+        ),
         ("overlay-kept", Self::OverlayKept),
         ("reply-before-commit", Self::ReplyBeforeCommit),
         ("truncation-before-flush", Self::TruncationBeforeFlush),

@@ -54,6 +54,10 @@ pub struct SequenceRow {
     /// Counts the changes of the row, so that a late request can detect a newer one.
     #[prost(uint64, tag = "2")]
     pub version: u64,
+    /// The position lies ahead of the values that were handed out. The leader that wrote it knows
+    /// the exact one. Everybody else continues after it.
+    #[prost(bool, tag = "3")]
+    pub is_ceiling: bool,
 }
 
 impl Series {
@@ -108,7 +112,11 @@ impl SequenceRow {
     /// The row that replaces `before`.
     pub fn after(before: Option<Self>, position: Position) -> Self {
         let version = before.map_or(0, |row| row.version) + 1;
-        Self { position, version }
+        Self {
+            position,
+            version,
+            is_ceiling: false,
+        }
     }
 
     pub fn to_bytes(self) -> Bytes {

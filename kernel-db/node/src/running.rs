@@ -22,6 +22,7 @@ use crate::parts::Parts;
 use crate::peers::arrivals::Arrivals;
 use crate::peers::server::{Calls, PeerServer};
 use kernel_base::error::{Error, Result};
+use kernel_base::topology::SYSTEM;
 use kernel_host::disk::threads::panicked;
 use kernel_host::peers::Peers;
 use kernel_host::process::fatal;
@@ -34,7 +35,7 @@ use kernel_storage::StateStore;
 pub struct RunningLoop {
     pub event_loop: Rc<EventLoop>,
     pub peers: Rc<Peers>,
-    _parts: Rc<Parts>,
+    parts: Rc<Parts>,
     pub server: Rc<PeerServer>,
     turns: JoinHandle<()>,
     clients: Cell<Option<JoinHandle<()>>>,
@@ -83,7 +84,7 @@ impl RunningLoop {
         let running = Rc::new(Self {
             event_loop,
             peers,
-            _parts: parts,
+            parts,
             server,
             turns,
             clients: Cell::new(Some(clients)),
@@ -116,10 +117,17 @@ impl RunningLoop {
         }
     }
 
-    /// Transfers the loop's leaderships to other nodes.
+    /// Has the positions of sequences logged, and transfers the loop's leaderships to other nodes.
+    /// A follower asks for the positions too, because its stop may end the majority.
     pub fn hand_over(&self) -> impl Future<Output = ()> + use<> {
         let (event_loop, peers) = (Rc::clone(&self.event_loop), Rc::clone(&self.peers));
-        async move { maintenance::hand_over(&event_loop, &peers).await }
+        let cluster = Rc::clone(&self.parts.cluster);
+        async move {
+            let mut groups = Vec::from_iter(event_loop.groups().keys().copied());
+            groups.retain(|group| *group != SYSTEM);
+            cluster.end_reservations(&groups).await;
+            maintenance::hand_over(&event_loop, &peers).await;
+        }
     }
 
     /// Stops the replicas. The last loop to stop waits for the log's final sync.

@@ -112,8 +112,12 @@ async fn the_gateway_runs_what_a_leader_declines() {
     let create = "CREATE TABLE lines (k int, n int, v serial, PRIMARY KEY (k, n))";
     query(&client, create).await;
     query(&client, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
-    // A sequence, more locks than a leader grants to one run, and more rows than it reads.
-    query(&client, "INSERT INTO lines (k, n) VALUES (0, 0)").await;
+    // `setval`, more locks than a leader grants to one run, and more rows than it reads.
+    query(
+        &client,
+        "INSERT INTO lines VALUES (0, 0, setval('lines_v_seq', 1))",
+    )
+    .await;
     let fill = "INSERT INTO lines SELECT 0, g, 1 FROM generate_series(1, 3000) g";
     query(&client, fill).await;
     query(&client, "COMMIT; BEGIN ISOLATION LEVEL READ COMMITTED").await;

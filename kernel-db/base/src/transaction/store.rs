@@ -124,7 +124,7 @@ pub enum RowWrite {
     PutSplit(Arc<SplitRow>),
     /// As `Put`. A gateway's transaction buffers and sends only a [link](crate::link).
     PutCopy(Arc<RowCopy>),
-    /// As `Put`, for the row of a sequence. A leader keeps it even if the transaction fails.
+    /// As `Put`, for the row of a sequence. It should stay even if the transaction fails.
     PutSequence(Bytes),
     Delete,
 }

@@ -19,6 +19,7 @@ pub mod reclaim;
 mod replicas;
 mod scans;
 mod schema;
+mod sequences;
 mod snapshots;
 mod store;
 mod txn_env;

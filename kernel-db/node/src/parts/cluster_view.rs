@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::{self, ThreadId};
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -27,7 +28,7 @@ use kernel_base::branch::registry::Record;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::heartbeats;
 use kernel_base::journal::{Action, Entry, TermIndexes};
-use kernel_base::transaction::Store;
+use kernel_base::transaction::{Slot, Store};
 use kernel_host::monitor::History;
 use kernel_host::tasks::spawn_local;
 use kernel_replication::txn_manager::gone;
@@ -137,6 +138,13 @@ impl SystemTables for ClusterView {
     fn snapshot_at(&self, ts: u64) -> Result<Box<dyn Store + Send>> {
         let store = self.ask(async move |parts| parts.status.unbounded_snapshot(Some(ts)).await)?;
         Ok(Box::new(store))
+    }
+
+    fn sequence_row(&self, key: Bytes, slot: Slot) -> Result<Option<Bytes>> {
+        self.ask(async move |parts| {
+            let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
+            parts.cluster.sequence_row(key, slot, deadline).await
+        })
     }
 
     fn create_branch(&self, new: NewBranch) -> Result<u64> {

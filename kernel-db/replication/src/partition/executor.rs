@@ -169,6 +169,7 @@ impl<S: StateStore> Executor<S> {
         let mut overlay = Overlay::new(store.clone(), limits);
         overlay.journal = Journal::load(&**store)?;
         overlay.heartbeats = Heartbeats::starting_at(now.wall_us);
+        overlay.reservations.injected = config.injected;
         Ok(Self {
             term,
             overlay,

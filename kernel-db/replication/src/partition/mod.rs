@@ -34,6 +34,7 @@ mod reads;
 pub mod records;
 mod replica;
 mod runs;
+mod sequences;
 mod sessions;
 mod staging;
 mod standing;

@@ -44,7 +44,7 @@ use prost::Message as _;
 
 pub use changes::ChangedRow;
 pub use chunks::{Append, Chunk, ChunkWrite};
-pub use counters::{Counted, Counter, CounterOp, NextValues, ReturnValues};
+pub use counters::{Counted, Counter, CounterOp, NextValues, ReturnValues, TakenValues};
 pub use export::{CopyCursor, Export, Exported};
 pub use kernel_base::locks::{LockMode, WaitPolicy};
 pub use overlays::{OverlayPage, OverlayRead, OverlayRequest, OverlayResponse, Refusal};
@@ -398,6 +398,9 @@ pub enum Work {
     Counter(Counter),
     #[prost(message, tag = "16")]
     Append(Append),
+    /// Logs the exact positions of the partition's sequences. Answer: `Done`.
+    #[prost(message, tag = "18")]
+    EndReservations(Nothing),
     #[prost(message, tag = "17")]
     Export(Export),
 }
@@ -558,7 +561,7 @@ pub const DEADLINE_AHEAD_US_MAX: u64 = 60_000_000;
 struct WorkFrame {
     #[prost(
         oneof = "Work",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
     )]
     work: Option<Work>,
 }
@@ -605,7 +608,7 @@ impl Work {
             Work::Append(w) => Some(w.txn),
             Work::Withdraw(w) => Some(w.txn),
             Work::Counter(w) => Some(w.txn),
-            Work::Export(_) => None,
+            Work::Export(_) | Work::EndReservations(_) => None,
             Work::KeepAlive(_) | Work::LookUp(_) | Work::Inspect(_) | Work::Interrupt(_) => None,
         }
     }

@@ -195,6 +195,7 @@ pub struct Clients {
     mixes_steps: bool,
     changes_schema: bool,
     moves_slots: bool,
+    takes_values: bool,
     notifies: bool,
     has_branches: bool,
     /// They send messages, and wait for them.
@@ -261,6 +262,7 @@ impl Clients {
             mixes_steps: !plan.slow_readers(),
             changes_schema: plan.changes_schema(),
             moves_slots: plan.moves_slots(),
+            takes_values: plan.takes_values(),
             notifies: plan.notifies(),
             has_branches: plan.has_branches(),
             waits: plan.waits,
@@ -409,7 +411,9 @@ impl Clients {
     /// None if the job goes straight to its leader.
     fn mode_of(&self, job: &Job, rng: &mut Rng) -> Option<Mode> {
         let may = matches!(job, Job::Lists(_) | Job::Transfer { .. } | Job::Rank { .. });
-        let chosen = job.group(self.groups) == 0 || (may && rng.range(0, 5) == 0);
+        let chosen = job.group(self.groups) == 0
+            || (may && rng.range(0, 5) == 0)
+            || (matches!(job, Job::NextValues(_)) && rng.range(0, 3) > 0);
         if !chosen || matches!(job, Job::Snapshot { .. }) {
             return None;
         }
@@ -421,6 +425,7 @@ impl Clients {
             (Job::Audit(_), _) if self.audit_permille > 0 => {
                 Mode::Explicit(Isolation::RepeatableRead)
             }
+            (Job::NextValues(_), 0..3) => Mode::Explicit(Isolation::ReadCommitted),
             (Job::Transfer { .. }, 0 | 2) => Mode::Explicit(Isolation::ReadCommitted),
             (Job::Transfer { .. } | Job::Audit(_), 1) => Mode::Explicit(Isolation::RepeatableRead),
             (_, 0 | 1 | 3) => Mode::Explicit(Isolation::Serializable),

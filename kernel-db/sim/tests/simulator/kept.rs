@@ -98,6 +98,7 @@ fn of_groups() -> Vec<Kept> {
         kept("ack-before-fsync", 0, true, true, 200, &[]),
         kept("forgotten-session-write", 0, true, false, 1875, &[1]).at(6),
         kept("forgotten-read-ceiling", 2, true, true, 10000, FIRST).at(38),
+        kept("sequence-ceiling-not-logged", 1, true, true, 12000, FIRST),
         kept("overlay-kept", 1, true, true, 5625, &[2, 3]).at(21),
         kept("reply-before-commit", 0, true, true, 9493, &[]).at(5),
         kept("truncation-before-flush", 0, true, true, 1055, &[]),

@@ -11,6 +11,7 @@ use super::clients::lease_told;
 use super::notify::NotifyJob;
 use super::ranks;
 use super::schema::{self, SchemaJob};
+use super::sequences::{self, NextValues};
 use super::slots::{self, SlotJob};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{LeaseAsk, RowLock, Slot, Store, Transaction, TxnEnv};
@@ -135,6 +136,7 @@ pub enum Job {
     LockInOrder(Vec<u64>),
     Schema(SchemaJob),
     Slots(SlotJob),
+    NextValues(NextValues),
     Notify(NotifyJob),
     Branch(crate::branches::BranchJob),
     /// Replies with the balances of these accounts.
@@ -216,7 +218,7 @@ impl Job {
             Job::Put { .. } | Job::Swap { .. } | Job::Count { .. } => true,
             Job::Spoil(_) | Job::Transfer { .. } => true,
             Job::Send { .. } | Job::Receive { .. } => true,
-            Job::Mark { .. } | Job::Rank { .. } => true,
+            Job::Mark { .. } | Job::Rank { .. } | Job::NextValues(_) => true,
             Job::Schema(job) => matches!(job, SchemaJob::Update(_)),
             Job::Slots(job) => matches!(job, SlotJob::Local(_)),
             Job::Lists(steps) => steps.iter().any(|s| matches!(s, Step::Append(..))),
@@ -271,6 +273,7 @@ impl Job {
                 let rows = BTreeMap::from([((ACCOUNT, *from), true), ((ACCOUNT, *to), true)]);
                 rows.into_iter().collect()
             }
+            Job::NextValues(job) => vec![((sequences::SEQUENCE, job.sequence), true)],
             Job::Send { to, .. } => vec![((MAIL, *to), true)],
             Job::Receive { from, .. } => vec![((MAIL, *from), true)],
             Job::Mark { rows, .. } => rows.iter().map(|row| ((BACK, *row), true)).collect(),
@@ -318,6 +321,7 @@ impl Job {
                 save(store, (COUNTER, *counter), &[value])?;
                 Ok(vec![value])
             }
+            Job::NextValues(job) => job.run(store),
             Job::Lists(steps) => run_steps(steps, store),
             Job::Spoil(steps) => {
                 let told = run_steps(steps, store)?;

@@ -20,6 +20,7 @@
 //! * `schema`: schema changes beside writers. `notify`: notifications and advisory locks.
 //! * `slots`: slot moves beside writers. `standing`: standing calls and their clients.
 //! * `branches`: branches and merges beside writers.
+//! * `sequences`: values that leaders take below their ceilings.
 //! * `absences`: nodes that stay away, and zones.
 //! * `disk_stalls`: disks that stop, and replicas that stand aside.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
@@ -50,6 +51,7 @@ mod recalls;
 mod rng;
 mod runs;
 mod schema;
+mod sequences;
 mod shrink;
 mod slots;
 mod stalls;

@@ -228,7 +228,7 @@ impl Plan {
         matches!(
             self.sought,
             None | Some(InjectedBug::ShippedRunKept | InjectedBug::ForwardedWithoutWrites)
-        )
+        ) || self.takes_values()
     }
 
     /// Gateways call the leaders of their loops in place, and read overlays. Some ordinary runs do
@@ -236,6 +236,7 @@ impl Plan {
     pub fn runs_in_place(&self) -> bool {
         self.sought
             .map_or(self.fault_seed % 4 != 3, |_| self.seeks_in_place())
+            || (self.takes_values() && self.fault_seed.is_multiple_of(2))
     }
 
     /// Quiet groups renew their leases by heartbeats, which the links hold for a while.
@@ -330,6 +331,14 @@ impl Plan {
         matches!(self.sought, None | Some(InjectedBug::ApplyOvertakes))
     }
 
+    /// Clients take values of sequences. Ordinary runs do so only above the seeds of other tests.
+    pub fn takes_values(&self) -> bool {
+        let is_wanted = self.fault_seed >= 10_000 && self.fault_seed % 5 == 2;
+        self.sought.map_or(is_wanted, |bug| {
+            bug == InjectedBug::SequenceCeilingNotLogged
+        })
+    }
+
     /// Clients notify, listen and take an advisory lock.
     pub fn notifies(&self) -> bool {
         self.fault_seed % 16 == 3
@@ -377,6 +386,7 @@ impl Plan {
                 | InjectedBug::RelockedUnchecked
                 | InjectedBug::LocksNotLookedAt,
             ) => 900,
+            Some(InjectedBug::SequenceCeilingNotLogged) => 300,
             _ => 0,
         }
     }

@@ -403,6 +403,30 @@ fn slot_moves_lose_nothing() {
     check_slot_moves(3);
 }
 
+/// Every run takes values of sequences.
+fn check_sequences(runs: u64) {
+    let plan = |seed| Plan {
+        sought: Some(InjectedBug::SequenceCeilingNotLogged),
+        ..Plan::of_seed(seed)
+    };
+    let totals = run_all(number("SEED", 0), runs, plan).unwrap_or_else(|failure| {
+        show(&failure, &plan(failure.seed));
+        panic!("seed {} failed", failure.seed);
+    });
+    assert!(totals.get("sequence values") >= 100 * runs, "{totals}");
+}
+
+#[test]
+fn sequence_values_increase_and_never_repeat() {
+    check_sequences(3);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_sequence_values_increase_and_never_repeat_whatever_fails() {
+    check_sequences(number("RUNS", 100));
+}
+
 /// Every run that can has standing calls, of the kind in which `sought` could show.
 fn check_standing_calls(runs: u64, sought: InjectedBug) {
     let plan = |seed| Plan {

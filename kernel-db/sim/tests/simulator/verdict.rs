@@ -114,6 +114,9 @@ impl World {
             match (&operation.job, &operation.known) {
                 (Job::Rollback { .. }, Known::Done(_)) => self.totals.add("rollbacks", 1),
                 (Job::Rank { .. }, Known::Done(_)) => self.totals.add("ranges counted", 1),
+                (Job::NextValues(_), Known::Done(values)) => {
+                    self.totals.add("sequence values", values.len() as u64);
+                }
                 (Job::Schema(SchemaJob::Alter), Known::Done(_)) => {
                     self.totals.add("schema changes", 1);
                 }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::Value;
 use crate::catalog::oid::oid_of;
 use crate::catalog::{BOOTSTRAP_ROLE, denied};
@@ -13,7 +15,7 @@ use kernel_base::branch::registry::Record;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::heartbeats;
 use kernel_base::journal::{Action, Entry, TermIndexes};
-use kernel_base::transaction::Store;
+use kernel_base::transaction::{Slot, Store};
 
 /// One row per connection: pid, the database's `Meta::oid`, `Context::role_id`, user, application name, client address,
 /// client port, the starts of the connection, its transaction and its query, the time of the last
@@ -77,6 +79,11 @@ pub trait SystemTables: Send + Sync {
     /// As `snapshot`, at a commit stamp. 72000 if that is outside of the history window.
     fn snapshot_at(&self, _ts: u64) -> Result<Box<dyn Store + Send>> {
         Err(Error::unsupported("reading the past without a node"))
+    }
+
+    /// The row of a sequence with its exact position, from its leader. None if it is gone.
+    fn sequence_row(&self, _key: Bytes, _slot: Slot) -> Result<Option<Bytes>> {
+        Ok(None)
     }
 
     /// Creates a branch outside of the transaction, and returns the stamp of its base.

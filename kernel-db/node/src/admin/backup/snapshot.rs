@@ -43,10 +43,13 @@ impl Backups {
         if let Some(restore) = catalog.unfinished_restore() {
             return Err(restore.unfinished_error());
         }
+        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
+        // The backup holds the stored rows of sequences. A ceiling that returns meanwhile stays: a
+        // continuous backup would not see the values that are taken below it.
+        self.cluster.end_reservations(&groups).await;
         // The stamp is chosen after the catalogue was read, so no partition is behind that.
         let ts = self.snapshots.fresh_stamp(deadline).await?;
         self.hold_history(ts).await;
-        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
         let store = self.snapshots.open(&groups, ts, Arc::default(), deadline);
         let mut store = store.await?;
         let next_id = self.schema.reserve_ids(0, deadline).await?.end;

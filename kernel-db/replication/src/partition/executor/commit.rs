@@ -448,6 +448,9 @@ impl<S: StateStore> Executor<S> {
         self.refuse_all(given_up, cancelled, out);
         self.deferred = 0;
         self.overlay.journal.tick();
+        if self.overlay.reservations.is_full() {
+            self.end_reservations()?;
+        }
         self.end_parks(now, out);
         self.end_leases(now)?;
         self.delete_abandoned_chunks()?;

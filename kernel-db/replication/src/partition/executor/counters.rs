@@ -1,4 +1,4 @@
-//! Sequences and row ids for transactions that run at a gateway.
+//! Sequences and row ids for transactions that run at a gateway, and the end of reservations.
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use super::work::Step;
 use crate::partition::Store;
 use crate::partition::overlay::view::lock_not_available;
 use crate::partition::replica::Now;
-use crate::txn::messages::{Answer, Counted, Counter, CounterOp, LockMode, Span, TxnId};
+use crate::txn::messages::{Answer, Counted, Counter, CounterOp, LockMode, Nothing, Span, TxnId};
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::{Run, SequenceRow, count_of};
 use kernel_storage::StateStore;
@@ -24,35 +24,77 @@ impl<S: StateStore> Executor<S> {
             }
         }
         let row = self.overlay.begin().get(&key, None)?;
-        let before = || SequenceRow::from_bytes(row.as_ref());
         let mut counted = Counted::default();
-        let position = match counter.op {
+        let reservations = &self.overlay.reservations;
+        let state = || reservations.state(&key, row.as_ref());
+        let after = match counter.op {
             None => {
-                counted.row = row.clone();
-                None
+                counted.row = reservations.exact_row(&key, row)?;
+                return Ok(self.response_about(&[Span::key(key)])(Answer::Counted(
+                    counted,
+                )));
             }
             Some(CounterOp::RowIds(count)) => {
                 return self.row_ids(now, counter.txn, key, count_of(row.as_ref())?, count);
             }
             Some(CounterOp::Next(next)) => {
-                let position = before()?.map_or(next.series.initial, |row| row.position);
-                counted.run = next.series.run(position, next.count);
-                counted.run.position_after(counted.run.count)
+                let mut state = state()?;
+                counted.run = state.take(next.series, next.count);
+                state
             }
-            Some(CounterOp::Set(position)) => Some(position),
+            Some(CounterOp::Set(position)) => {
+                let mut state = state()?;
+                state.set(position);
+                state
+            }
             Some(CounterOp::Return(unused)) => {
-                let unchanged = before()?.is_some_and(|row| row.version == unused.version);
-                unchanged.then_some(unused.position)
+                let mut state = state()?;
+                state.give_back(unused);
+                state
             }
         };
-        let Some(position) = position else {
-            return Ok(Step::Answer(Answer::Counted(counted)));
-        };
-        let after = SequenceRow::after(before()?, position);
-        counted.version = after.version;
-        let retry = self.put_all(std::iter::once((key, Some(after.to_bytes()))))?;
+        let stored = after.stored.map(SequenceRow::to_bytes);
+        if stored != row
+            && let Some(retry) = self.put_all(std::iter::once((key.clone(), stored)))?
+        {
+            return Ok(retry);
+        }
+        self.overlay.reservations.keep(&key, after);
+        counted.version = after.version();
         // I4: a value may be used in any partition, so it leaves only once the row is committed.
-        Ok(retry.unwrap_or(Step::Settled(Answer::Counted(counted))))
+        Ok(self.response_about(&[Span::key(key)])(Answer::Counted(
+            counted,
+        )))
+    }
+
+    /// Writes the exact positions in place of all ceilings. True if the open batch has got any.
+    pub fn end_reservations(&mut self) -> Result<bool> {
+        let mut rows = Vec::new();
+        for key in self.overlay.reservations.keys() {
+            let row = self.overlay.begin().get(&key, None)?;
+            let exact = self.overlay.reservations.exact_row(&key, row.clone())?;
+            if exact != row {
+                rows.push((key, exact));
+            }
+        }
+        let has_rows = !rows.is_empty();
+        // No two-phase commit writes the row of a sequence, so the open batch always takes it.
+        if has_rows && self.put_all(rows.into_iter())?.is_some() {
+            return Ok(false);
+        }
+        self.overlay.reservations.clear();
+        if has_rows {
+            self.overlay.reservations.ended_batch = self.overlay.batch;
+        }
+        Ok(has_rows)
+    }
+
+    /// As `end_reservations`, for a request. None if there is nothing to wait for: the response then
+    /// needs no majority, so the last nodes of a cluster stop without a delay.
+    pub(super) fn end_reservations_on_request(&mut self) -> Result<Option<Step>> {
+        self.end_reservations()?;
+        let is_applied = self.overlay.reservations.ended_batch <= self.overlay.batch_applied;
+        Ok((!is_applied).then_some(Step::Settled(Answer::Done(Nothing {}))))
     }
 
     /// The rows that get these ids commit later in this log and in this lock epoch, or not at all.

@@ -319,7 +319,7 @@ pub(super) fn run_once(
 /// Keeps or undoes what a run wrote.
 #[inline]
 pub(super) fn finish<S: StateStore>(
-    view: TxnView<'_, S>,
+    mut view: TxnView<'_, S>,
     txn: &dyn Transaction,
     mut ran: Finished,
     injected: Injection,
@@ -328,7 +328,7 @@ pub(super) fn finish<S: StateStore>(
         && !injected.is(InjectedBug::FailureKept)
     {
         // I5: what a transaction wrote was in memory only, and the rows of a failed one leave it.
-        // I4: its error may show a sequence's value, so it waits for the batch with that sequence.
+        // I4: its error may show a sequence's value, so it waits for the entry that covers it.
         // No client sees a run that is repeated, so the next run may take the same values.
         if error.restart_reason().is_some() {
             view.rollback();
@@ -338,6 +338,8 @@ pub(super) fn finish<S: StateStore>(
     } else if ran.result.is_ok() && view.wrote() && txn.read_only() {
         view.rollback();
         let error = Error::internal("a read-only transaction has written rows");
+        return Finished::of(Err(error));
+    } else if let Err(error) = view.keep_sequences() {
         return Finished::of(Err(error));
     } else {
         ran.wrote = view.commit();

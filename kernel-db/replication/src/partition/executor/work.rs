@@ -61,6 +61,10 @@ impl<S: StateStore> Executor<S> {
             Work::Lock(lock) => self.lock(config, now, id, lock),
             Work::Read(read) => self.read(config, now, id, read),
             Work::Counter(counter) => self.counter(now, counter),
+            Work::EndReservations(_) => match self.end_reservations_on_request().transpose() {
+                Some(step) => step,
+                None => return self.tell(id, Answer::Done(Nothing {}), out),
+            },
             Work::Inspect(inspect) => {
                 let table = self.lock_table(config.group, inspect.held);
                 Ok(Step::Leased(Answer::LockTable(table)))

@@ -42,6 +42,7 @@ use self::view::TxnView;
 use super::journal::Journal;
 use super::locks::Locks;
 use super::named::Named;
+use super::sequences::Reservations;
 use super::watches::Change;
 use crate::txn::messages::Span;
 use kernel_base::error::{Error, Result};
@@ -195,6 +196,7 @@ pub struct Overlay<S> {
     pub(crate) eviction: Option<Eviction>,
     pub(crate) journal: Journal,
     pub(crate) heartbeats: Heartbeats,
+    pub(crate) reservations: Reservations,
     /// Dropped rows that nothing refers to any more. Freeing them takes as long as making them did: it is done in steps.
     waste: Vec<btree_map::IntoIter<RowKey, Slot>>,
 }
@@ -236,6 +238,7 @@ impl<S: StateStore> Overlay<S> {
             eviction: None,
             journal: Journal::default(),
             heartbeats: Heartbeats::default(),
+            reservations: Reservations::default(),
             waste: Vec::new(),
         }
     }

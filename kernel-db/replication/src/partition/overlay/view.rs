@@ -8,11 +8,13 @@ use super::split::Row;
 use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Written};
 use super::{CommonRow, Overlay, Record, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
+use crate::partition::sequences::SequenceState;
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::head::is_head;
 use kernel_base::heartbeats::Heartbeats;
 use kernel_base::journal::{self, Entry};
+use kernel_base::sequence::{Position, SequenceRow, Series};
 use kernel_base::shared;
 use kernel_base::transaction::{
     Dropped, Property, Purpose, RowLock, RowWrite, SlotKey, Store, StoreKind, StoreMode,
@@ -43,8 +45,17 @@ pub struct TxnView<'a, S: StateStore> {
     accepts_heads: bool,
     /// Its searches of the history, for the base of a branch.
     searches: u32,
-    /// The key and the newest row of each sequence that it has changed.
-    sequences: Vec<(Bytes, Bytes)>,
+    /// The sequences that it has changed. No savepoint undoes that.
+    sequences: Vec<ChangedSequence>,
+}
+
+/// The steps of a transaction on one sequence. They take effect when it ends.
+#[derive(Debug)]
+struct ChangedSequence {
+    key: Bytes,
+    /// The row in the overlay.
+    row: Option<SequenceRow>,
+    state: SequenceState,
 }
 
 /// Why a run must be undone and repeated later. Whatever the transaction made of the error it got: it saw nothing of
@@ -185,14 +196,16 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         }
     }
 
-    /// True if the transaction has written anything so far.
+    /// True if the transaction has written anything so far, or changed a sequence.
     pub fn wrote(&self) -> bool {
-        !self.overlay.undo.is_empty()
+        !self.overlay.undo.is_empty() || !self.sequences.is_empty()
     }
 
-    /// Keeps the writes in the open batch. True if there were any.
+    /// Keeps the writes in the open batch. True if there were any. If the transaction may have
+    /// changed sequences, `keep_sequences` must come first.
     pub fn commit(self) -> bool {
-        let wrote = self.wrote();
+        debug_assert!(self.sequences.is_empty());
+        let wrote = !self.overlay.undo.is_empty();
         self.overlay.end();
         wrote
     }
@@ -200,29 +213,62 @@ impl<'a, S: StateStore> TxnView<'a, S> {
     /// Takes every write back; the same as dropping the view.
     pub fn rollback(self) {}
 
-    /// Takes the writes of a failed transaction back, but leaves its changes of sequences in the
-    /// open batch.
+    /// Takes the writes of a failed transaction back, but keeps its steps on sequences.
     #[cold]
     pub(crate) fn fail(mut self) -> Result<()> {
         if self.sequences.is_empty() {
             return Ok(());
         }
         self.rollback_to(0);
-        for (key, row) in std::mem::take(&mut self.sequences) {
-            self.write_row(&key, Some(Row::Whole(row)), Presence::Unknown)?;
-        }
+        self.keep_sequences()?;
         self.commit();
         Ok(())
     }
 
-    #[inline(never)]
-    fn write_sequence(&mut self, key: &[u8], row: Bytes) -> Result<()> {
-        self.write_row(key, Some(Row::Whole(row.clone())), Presence::Unknown)?;
-        match self.sequences.iter_mut().find(|(known, _)| known == key) {
-            Some((_, newest)) => *newest = row,
-            None => self.sequences.push((shared::copy(key), row)),
+    /// Makes the steps on sequences final. Only `commit` may follow, unless this fails.
+    #[inline]
+    pub(crate) fn keep_sequences(&mut self) -> Result<()> {
+        if self.sequences.is_empty() {
+            return Ok(());
+        }
+        let sequences = std::mem::take(&mut self.sequences);
+        self.unbounded = true;
+        for ChangedSequence { key, row, state } in &sequences {
+            if state.stored != *row {
+                let stored = state.stored.map(|row| Row::Whole(row.to_bytes()));
+                self.write_row(key, stored, Presence::Unknown)?;
+            }
+        }
+        for ChangedSequence { key, state, .. } in sequences {
+            self.overlay.reservations.keep(&key, state);
         }
         Ok(())
+    }
+
+    /// The state of a sequence, for a step. It waits for locks as a write of its row does.
+    fn sequence(&mut self, key: &[u8]) -> Result<&mut SequenceState> {
+        self.check_write(key, false)?;
+        if let Some(index) = self.sequences.iter().position(|known| known.key == key) {
+            return Ok(&mut self.sequences[index].state);
+        }
+        let row = self.get(key, None)?;
+        let state = self.overlay.reservations.state(key, row.as_ref())?;
+        let changed = self.sequences.push_mut(ChangedSequence {
+            key: shared::copy(key),
+            row: state.stored,
+            state,
+        });
+        Ok(&mut changed.state)
+    }
+
+    /// The row of a counter. That of a sequence has its exact position.
+    #[inline(never)]
+    fn counter_row(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
+        let row = self.get(key, None)?;
+        match self.sequences.iter().find(|known| known.key == key) {
+            Some(changed) => Ok(changed.state.exact_row()),
+            None => self.overlay.reservations.exact_row(key, row),
+        }
     }
 
     #[inline]
@@ -392,6 +438,9 @@ impl<S: StateStore> Store for TxnView<'_, S> {
         key: &[u8],
         _: Option<PartitionSlot>,
     ) -> Result<Option<Bytes>> {
+        if purpose == Purpose::Counter {
+            return self.counter_row(key);
+        }
         let Purpose::Base(branch) = purpose else {
             return self.get(key, None);
         };
@@ -429,13 +478,14 @@ impl<S: StateStore> Store for TxnView<'_, S> {
 
     fn write(&mut self, key: &[u8], _: Option<PartitionSlot>, write: RowWrite) -> Result<()> {
         let (value, presence) = match write {
-            RowWrite::Put(row) => (Some(Row::Whole(row)), Presence::Unknown),
+            RowWrite::Put(row) | RowWrite::PutSequence(row) => {
+                (Some(Row::Whole(row)), Presence::Unknown)
+            }
             RowWrite::PutNew(row) => (Some(Row::Whole(row)), Presence::Absent),
             RowWrite::PutSplit(row) => {
                 (Some(self.overlay.admit_split(key, row)), Presence::Unknown)
             }
             RowWrite::PutCopy(copy) => (Some(Row::Whole(copy.value.clone())), Presence::Unknown),
-            RowWrite::PutSequence(row) => return self.write_sequence(key, row),
             RowWrite::Delete => (None, Presence::Unknown),
         };
         self.write_row(key, value, presence).map(drop)
@@ -477,6 +527,15 @@ impl<S: StateStore> Store for TxnView<'_, S> {
     fn lock_rows(&mut self, rows: &[SlotKey], lock: RowLock) -> Result<Vec<bool>> {
         let lock_row = |(key, _): &SlotKey| self.lock(key, lock.mode, lock.wait);
         rows.iter().map(lock_row).collect()
+    }
+
+    fn next_value(&mut self, key: &[u8], _: PartitionSlot, series: Series) -> Result<Option<i64>> {
+        Ok(self.sequence(key)?.take(series, 1).get(0))
+    }
+
+    fn set_position(&mut self, key: &[u8], _: PartitionSlot, position: Position) -> Result<()> {
+        self.sequence(key)?.set(position);
+        Ok(())
     }
 
     fn savepoint(&mut self) -> usize {

@@ -543,6 +543,15 @@ impl<S: StateStore> Replica<S> {
         if !(room && (self.flush || executor.is_full(&self.config))) {
             return false;
         }
+        self.propose_batch(out);
+        true
+    }
+
+    /// Proposes the open batch, whether or not the pipeline has room. The driver must accept it.
+    fn propose_batch(&mut self, out: &mut Vec<Output>) {
+        let Some(executor) = &mut self.executor else {
+            return;
+        };
         self.flush = false;
         // I3: the batch ran on the entries in flight, which are all up to here; this is its place.
         let index = self.driver.view().last + 1;
@@ -560,7 +569,6 @@ impl<S: StateStore> Replica<S> {
         {
             executor.close(&self.not_leader(), out);
         }
-        true
     }
 
     fn report_role(&mut self, begin: usize, out: &mut Vec<Output>) {

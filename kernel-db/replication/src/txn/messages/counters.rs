@@ -41,6 +41,20 @@ pub struct NextValues {
     pub count: u64,
 }
 
+/// Values that a leader has taken for a statement that it ran itself.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct TakenValues {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    #[prost(message, required, tag = "2")]
+    pub series: Series,
+    #[prost(message, required, tag = "3")]
+    pub run: Run,
+    /// As `Counted::version`.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+}
+
 /// Moves a sequence back over unused values, unless it has changed since they were taken.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct ReturnValues {
@@ -56,10 +70,10 @@ pub struct Counted {
     /// The values or row ids that were taken.
     #[prost(message, required, tag = "1")]
     pub run: Run,
-    /// The version of the sequence's row after the change.
+    /// The version of the sequence after the change.
     #[prost(uint64, tag = "2")]
     pub version: u64,
-    /// The row, for a request that only reads.
+    /// The row, for a request that only reads. A sequence's has its exact position.
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub row: Option<Bytes>,
     /// The lock epoch of row ids, as in `Locked`.

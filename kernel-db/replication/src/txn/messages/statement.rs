@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{LockMode, Requester, Span, TxnId};
+use super::{LockMode, Requester, Span, TakenValues, TxnId};
 
 /// A statement with all that its run needs to know of its transaction.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -123,6 +123,9 @@ pub struct Findings {
     pub avoids_waits: bool,
     #[prost(bool, tag = "10")]
     pub has_row_ids: bool,
+    /// They stay taken, also if the run does not count.
+    #[prost(message, repeated, tag = "11")]
+    pub values: Vec<TakenValues>,
 }
 
 /// The response to a [`ForwardedStatement`].

@@ -8,6 +8,9 @@
 //! The run only reads the transaction's cache. It collects what it locks and reads as [`Findings`],
 //! which enter the cache after the leader's response, because they may rest on uncommitted entries
 //! until then (I4).
+//!
+//! It computes the next values of a sequence from its position, and takes them only at its end. A run
+//! that waits or is declined thus leaves no gap.
 
 use bytes::Bytes;
 
@@ -16,16 +19,17 @@ use super::read_set::covered;
 use super::rows::WRITE;
 use super::{Got, How, Known, Need, Range, View};
 use crate::txn::messages::{
-    self, Answer, Counter, CounterOp, Findings, HeldKey, HeldRange, Lock, LockMode, Read,
-    Requester, Span, TxnId, WaitPolicy, Work, user_table_of,
+    self, Answer, Counted, Counter, CounterOp, Findings, HeldKey, HeldRange, Lock, LockMode,
+    NextValues, Read, Requester, Span, TakenValues, TxnId, WaitPolicy, Work, user_table_of,
 };
 use crate::txn::shipping::{FreeLock, Leader};
 use crate::txn_manager::buffer::Buffer;
 use crate::txn_manager::store::{Intent, Row, Rows};
 use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_base::head;
-use kernel_base::sequence::{Position, Series};
+use kernel_base::sequence::{Position, Run, SequenceRow, Series};
 use kernel_base::shared;
 use kernel_base::transaction::{RowLock, Scan};
 
@@ -68,6 +72,14 @@ pub struct Summary {
     pub has_row_ids: bool,
 }
 
+/// The values of a sequence that follow its position, and how many of them the run has used.
+struct UpcomingValues {
+    key: Bytes,
+    series: Series,
+    run: Run,
+    used: u64,
+}
+
 /// See the module's documentation.
 pub struct LeaderRows<'a> {
     known: &'a mut Known,
@@ -79,6 +91,7 @@ pub struct LeaderRows<'a> {
     rows_left: u64,
     /// The last key that the run has read by itself, and its row. An UPDATE locks that key next.
     last_read: Option<(Bytes, Option<Bytes>)>,
+    upcoming: Vec<UpcomingValues>,
     pub findings: Findings,
     pub stop: Option<Stop>,
 }
@@ -170,6 +183,7 @@ impl<'a> LeaderRows<'a> {
             leader,
             sender,
             last_read: None,
+            upcoming: Vec::new(),
             findings: Findings::default(),
             stop: None,
         }
@@ -219,6 +233,57 @@ impl<'a> LeaderRows<'a> {
             (findings.term, findings.epoch) = (term, epoch);
         }
         Ok(answer)
+    }
+
+    /// A step on a sequence. The gateway's run waits for `ALTER SEQUENCE`, and reports errors.
+    fn count(&mut self, key: Bytes, op: Option<CounterOp>) -> Result<Counted> {
+        let txn = self.sender.txn;
+        match self.leader.serve(&Work::Counter(Counter { txn, key, op })) {
+            Ok(Some(Answer::Counted(counted))) => Ok(counted),
+            _ => self.end(Stop::Declined),
+        }
+    }
+
+    fn upcoming(&mut self, group: u32, key: &[u8], series: Series) -> Result<&mut UpcomingValues> {
+        let known = self.upcoming.iter().position(|values| values.key == key);
+        self.admit(group, usize::from(known.is_none()))?;
+        if let Some(index) = known {
+            return Ok(&mut self.upcoming[index]);
+        }
+        if !Format::SequenceReservations.is_active() {
+            return self.end(Stop::Declined);
+        }
+        let key = Bytes::copy_from_slice(key);
+        let row = SequenceRow::from_bytes(self.count(key.clone(), None)?.row.as_ref())?;
+        let run = series.run(row.map_or(series.initial, |row| row.position), u64::MAX);
+        Ok(self.upcoming.push_mut(UpcomingValues {
+            key,
+            series,
+            run,
+            used: 0,
+        }))
+    }
+
+    /// Takes the values that the run has used. Nothing else has run since it computed them.
+    pub fn take_values(&mut self) {
+        for UpcomingValues {
+            key, series, used, ..
+        } in std::mem::take(&mut self.upcoming)
+        {
+            let next = NextValues {
+                series,
+                count: used,
+            };
+            let Ok(counted) = self.count(key.clone(), Some(CounterOp::Next(next))) else {
+                return;
+            };
+            self.findings.values.push(TakenValues {
+                key,
+                series,
+                run: counted.run,
+                version: counted.version,
+            });
+        }
     }
 
     /// Those of `tables` whose shared lock the transaction lacks, each once.
@@ -600,10 +665,15 @@ impl Rows for LeaderRows<'_> {
         }
     }
 
-    // A step on a sequence must be committed before its value is used, and must not be repeated.
-
-    fn next_value(&mut self, _group: u32, _key: &[u8], _series: Series) -> Result<Option<i64>> {
-        self.end(Stop::Declined)
+    fn next_value(&mut self, group: u32, key: &[u8], series: Series) -> Result<Option<i64>> {
+        let values = self.upcoming(group, key, series)?;
+        let value = values.run.get(values.used);
+        // The gateway's run passes the end of a cycle, and reports the limit.
+        if value.is_none() || !series.has_rules_of(&values.series) {
+            return self.end(Stop::Declined);
+        }
+        values.used += 1;
+        Ok(value)
     }
 
     fn set_position(&mut self, _group: u32, _key: &[u8], _position: Position) -> Result<()> {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::txn::messages::{Counted, CounterOp, NextValues, ReturnValues};
+use crate::txn::messages::{Counted, CounterOp, NextValues, ReturnValues, TakenValues};
 use crate::txn_manager::counters::CounterRequest;
 use kernel_base::sequence::{Position, Run, Series};
 
@@ -136,6 +136,21 @@ impl Sequences {
             },
             _ => Step::Read(counted.row),
         });
+    }
+
+    /// Adds values that a run at the leader of `group` has used. A later run gets them again.
+    pub fn learn_taken(&mut self, group: u32, taken: TakenValues) {
+        let log = self.logs.entry((group, taken.key)).or_default();
+        log.steps.push(Step::Values {
+            series: taken.series,
+            run: taken.run,
+            version: taken.version,
+        });
+    }
+
+    /// True unless an earlier run of the statement has taken a step.
+    pub fn is_empty(&self) -> bool {
+        self.logs.is_empty()
     }
 
     /// The values that the last run has left over. Later runs do not get them.

@@ -9,7 +9,7 @@
 //! * A run that meets a lock is undone. The statement waits in that lock's queue, takes the lock,
 //!   and runs again. It waits for one lock only, so that its ticket names one wait for deadlock
 //!   detection.
-//! * The leader declines whatever else it cannot finish: another partition, a sequence, many rows,
+//! * The leader declines whatever else it cannot finish: another partition, `setval`, many rows,
 //!   a row that has changed since the snapshot. The gateway then runs the statement as usual. The
 //!   transaction keeps the locks that it got, as it does when a statement runs again.
 //! * The gateway takes its work back however the request ends. It keeps the run's writes only after
@@ -104,6 +104,9 @@ impl<B: Body> Runner<B> {
         let mut store = TxnStore::new(buffer, &mut rows, partitions, &job.scope, read_only);
         let result = caught(|| job.body.run(&mut store, self.budget.clone()));
         let result = result.and_then(|output| rows.lock_written(buffer, mark).map(|()| output));
+        if rows.stop.is_none() && !is_too_long(&result) {
+            rows.take_values();
+        }
         // A statement with a lock timeout waits at the gateway, where its body can catch the error.
         let may_wait = job.bounds.lock_wait.is_none() && runs.queued.is_none();
         let ran = match rows.stop {
@@ -212,7 +215,9 @@ pub(super) fn leader_for(
     };
     let is_small =
         work.owned.is_empty() && !work.buffer.is_large() && work.known.room_for_locks() > 0;
-    (suits_view && is_small && !holds.requester.implicit).then_some(group)
+    // Only the gateway can replay an earlier run's steps on sequences.
+    let is_first_run = work.known.sequences.is_empty();
+    (suits_view && is_small && is_first_run && !holds.requester.implicit).then_some(group)
 }
 
 /// Runs `job` at the leader of `group`. None: the gateway must run it. A failed request leaves
@@ -297,7 +302,10 @@ fn accept<T>(
     mark: usize,
     ran: Result<Ran<T>>,
 ) -> Option<Result<T>> {
-    let accepted = ran.and_then(|(findings, result)| {
+    let accepted = ran.and_then(|(mut findings, result)| {
+        for taken in std::mem::take(&mut findings.values) {
+            work.known.sequences.learn_taken(group, taken);
+        }
         if findings.epoch > 0 {
             holds.given(group, (findings.term, findings.epoch))?;
         } else if !was_asked && !findings.has_asked {

@@ -11,7 +11,7 @@ mod order;
 use std::collections::BTreeMap;
 
 use super::load::{ACCOUNT, COUNTER, Job, LIST, Picture, REGISTER, Step, TOTAL, Versions};
-use super::ranks;
+use super::{ranks, sequences};
 
 /// What a client came to know of one operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +57,7 @@ pub fn history(operations: &[Operation], end: &End) -> Result<(), String> {
     back::rollbacks(operations, &end.versions)?;
     ranks::counted(operations, end)?;
     order::counters(operations)?;
+    sequences::check(operations)?;
     lists(operations, end)
 }
 

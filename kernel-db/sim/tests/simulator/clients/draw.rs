@@ -9,6 +9,7 @@ use crate::notify::NotifyJob;
 use crate::ranks;
 use crate::rng::Rng;
 use crate::schema::SchemaJob;
+use crate::sequences::NextValues;
 use crate::slots::SlotJob;
 
 /// Registers and lists of one group in use at a time, and how many operations begin with one before another takes its
@@ -94,7 +95,7 @@ impl Clients {
         }
     }
 
-    /// A schema change, a slot move, a notification or an advisory lock, in some runs.
+    /// A schema change, a slot move, a sequence, a notification or an advisory lock, in some runs.
     fn beside_rows(&self, op: u64, rng: &mut Rng) -> Option<Job> {
         if self.changes_schema && rng.range(0, 3) == 0 {
             return Some(Job::Schema(SchemaJob::draw(rng)));
@@ -104,6 +105,9 @@ impl Clients {
         }
         if self.has_branches && rng.range(0, 3) == 0 {
             return Some(Job::Branch(crate::branches::BranchJob::draw(op, rng)));
+        }
+        if self.takes_values && rng.range(0, 2) == 0 {
+            return Some(Job::NextValues(NextValues::draw(rng)));
         }
         if self.notifies && rng.range(0, 3) == 0 {
             return Some(Job::Notify(NotifyJob::draw(op, rng)));

@@ -1,7 +1,7 @@
 //! Sequences at run time.
 //!
 //! A sequence has one row, in partition 0, so its values are dense and increase in real time. A
-//! transaction of that partition changes the row itself, and its leader keeps that change even if
+//! transaction of that partition takes its steps itself, and its leader keeps them even if
 //! the transaction fails. Any other runs at the gateway, which takes values in separate steps that
 //! no rollback undoes.
 
@@ -12,7 +12,7 @@ use crate::Value;
 use crate::catalog::Sequence;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::sequence::{Drawn, Position, SequenceRow, Series, count_of, session_value};
-use kernel_base::transaction::{Purpose, Slot};
+use kernel_base::transaction::{Purpose, Slot, StoreKind};
 
 /// The slot of all sequences.
 pub const SEQUENCE_SLOT: Slot = 0;
@@ -78,9 +78,21 @@ pub fn position(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> 
         Some(SEQUENCE_SLOT),
     )?;
     match SequenceRow::from_bytes(row.as_ref())? {
+        Some(row) if row.is_ceiling && ctx.store.kind() == StoreKind::Plain => {
+            Ok(row_at_leader(sequence, ctx)?.unwrap_or(row).position)
+        }
         Some(row) => Ok(row.position),
         None => initial(sequence, ctx),
     }
+}
+
+/// A snapshot has only the ceiling below which the leader counts.
+fn row_at_leader(sequence: &Sequence, ctx: &ExecCtx<'_>) -> Result<Option<SequenceRow>> {
+    let Some(cluster) = ctx.system else {
+        return Ok(None);
+    };
+    let row = cluster.sequence_row(sequence_key(sequence.id), SEQUENCE_SLOT)?;
+    SequenceRow::from_bytes(row.as_ref())
 }
 
 pub fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {

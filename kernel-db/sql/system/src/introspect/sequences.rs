@@ -77,5 +77,10 @@ pub(super) fn positions(all: &[Arc<Sequence>], ctx: &mut ExecCtx<'_>) -> Result<
         return read(ctx);
     };
     let catalog = Arc::clone(ctx.catalog());
-    read(&mut ExecCtx::new(&mut *snapshot, ctx.env, &catalog, None))
+    read(&mut ExecCtx::new(
+        &mut *snapshot,
+        ctx.env,
+        &catalog,
+        ctx.system,
+    ))
 }

@@ -83,7 +83,10 @@ fn each_moment_is_restored_across_a_rollback_rewrites_and_a_repartitioning() {
     let undropped = now(&site);
     site.sql("default", "DROP TABLE big");
     let backup = start(&site, "b");
-    let state = format!("{DIGEST}; SELECT last_value FROM big_n_seq");
+    // A restored sequence continues after its ceiling, as it does after a failover.
+    let state = format!(
+        "{DIGEST}; SELECT last_value - (SELECT max(n) FROM big) BETWEEN 0 AND 200 FROM big_n_seq"
+    );
     let mut moments = Vec::new();
     let mut note = || moments.push((now(&site), site.sql("default", &state)));
     site.run(&format!(
