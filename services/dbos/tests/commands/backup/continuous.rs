@@ -76,6 +76,25 @@ fn objects_that_are_newer_than_the_backup_are_restored_from_changes() {
 }
 
 #[test]
+fn a_restored_sequence_repeats_no_value_and_a_full_backup_leaves_no_gap() {
+    let site = Site::new("--nodes 1 --partitions 2");
+    let next = "SELECT nextval('ticket')";
+    site.sql("default", "CREATE SEQUENCE ticket");
+    assert_eq!(site.value("default", next), 1);
+    let backup = start(&site, "b");
+    let after_full_backup = now(&site);
+    // Only the first of these writes to the log.
+    assert_eq!(site.value("default", next), 2);
+    assert_eq!(site.value("default", next), 3);
+    let later = now(&site);
+    stop(&site, backup);
+    for (stamp, expected) in [(after_full_backup, 2), (later, 35)] {
+        restore(&site, &format!("b --to {stamp}"));
+        assert_eq!(site.value("copy", next), expected);
+    }
+}
+
+#[test]
 fn each_moment_is_restored_across_a_rollback_rewrites_and_a_repartitioning() {
     let site = Site::new("--nodes 1 --partitions 2");
     fill(&site, 3000);
