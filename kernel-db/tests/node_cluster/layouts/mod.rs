@@ -192,8 +192,8 @@ async fn a_repartitioning_carries_the_home_with_its_sequences() {
     let agree = "SELECT posts = (SELECT count(*) FROM post) AND posts = (SELECT count(*) FROM log)
                  FROM account WHERE email = 'ann'";
     assert_eq!(query(&client, agree).await, "t");
-    let next = "INSERT INTO account (email) VALUES ('bob') RETURNING id > 1";
-    assert_eq!(query(&client, next).await, "t");
+    let next = "INSERT INTO account (email) VALUES ('bob') RETURNING id";
+    assert_eq!(query(&client, next).await, "2");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::try_join_all;
 
 use super::mover::{Goal, Mover, STEP_TIMEOUT, Switch, ended};
 use super::record::Record;
@@ -119,9 +120,17 @@ impl Mover<'_> {
             let slot = u32::from(same_slot[0].slot());
             let keys = same_slot.iter().map(|sequence| sequence_key(sequence.id));
             let group = slot % self.layout.partitions + 1;
-            let locked = txn.lock(group, keys.collect(), Vec::new(), EXCLUSIVE, bounds);
-            let rows = locked.await?;
-            for (sequence, row) in same_slot.iter().zip(rows) {
+            txn.lock(group, keys.collect(), Vec::new(), EXCLUSIVE, bounds)
+                .await?;
+            // The stored rows may hold ceilings, which would leave gaps.
+            let exact = same_slot.iter().map(|sequence| {
+                let key = sequence_key(sequence.id);
+                let deadline = bounds.end().into();
+                self.job
+                    .cluster
+                    .sequence_row(key, sequence.slot(), deadline)
+            });
+            for (sequence, row) in same_slot.iter().zip(try_join_all(exact).await?) {
                 let copy = copies.get(&sequence.id).ok_or_else(ended)?;
                 txn.write(slot % partitions + 1, sequence_key(*copy), row);
             }
