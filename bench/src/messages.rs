@@ -305,7 +305,6 @@ pub(crate) async fn prepare(
 }
 
 /// Rounds on a peer with mailboxes.
-#[cfg(feature = "peer-clients")]
 pub(crate) async fn prepare_mailboxes(office: impl Office, spec: Spec) -> anyhow::Result<Prepared> {
     refuse_send_receive(spec.shape)?;
     let (operation, responders) = rounds(office, spec).await?;

@@ -398,6 +398,12 @@ pub(crate) async fn prepare(
         (Kind::Ipc(spec), None, Some(Peer::Tcp)) => {
             tcp::prepare(spec.with_pairs(load.in_flight)).await
         }
+        (Kind::Ipc(spec), None, Some(Peer::Floor(floor))) => {
+            messages::prepare_mailboxes(floor.office(), spec.with_pairs(load.in_flight)).await
+        }
+        (Kind::Fs { shape, layout, .. }, None, Some(Peer::Floor(floor))) => {
+            floor.writes(*shape, *layout, options.connections).await
+        }
         (
             Kind::Fs {
                 shape,

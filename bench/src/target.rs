@@ -11,6 +11,7 @@ use crate::peers::bindfs::Bindfs;
 use crate::peers::clients::ClientPeer;
 use crate::peers::duckdb::Duckdb;
 use crate::peers::ext4::Folder;
+use crate::peers::floor::Floor;
 use crate::peers::on_disk;
 use crate::peers::slurm::Slurm;
 
@@ -39,6 +40,7 @@ pub(crate) enum Peer {
     #[cfg(feature = "peer-clients")]
     Client(ClientPeer),
     Tcp,
+    Floor(Floor),
     Slurm(Box<Slurm>),
     Ext4(Folder),
     Bindfs(Bindfs),
@@ -60,6 +62,7 @@ impl Peer {
             #[cfg(feature = "peer-clients")]
             Self::Client(peer) => peer.version(),
             Self::Tcp => "TCP, TCP_NODELAY, loopback".into(),
+            Self::Floor(_) => "a bare server with a log, TCP".into(),
             Self::Slurm(slurm) => slurm.version.clone(),
             Self::Ext4(_) => "system calls".into(),
             Self::Bindfs(bindfs) => bindfs.version.clone(),
@@ -72,7 +75,7 @@ impl Peer {
         match self {
             #[cfg(feature = "peer-clients")]
             Self::Client(peer) => Some(peer.transport()),
-            Self::Tcp => Some(Transport::Tcp),
+            Self::Tcp | Self::Floor(_) => Some(Transport::Tcp),
             Self::Ext4(_) | Self::Bindfs(_) | Self::Slurm(_) | Self::Duckdb(_) => None,
         }
     }
@@ -86,7 +89,7 @@ impl Peer {
             #[cfg(feature = "peer-clients")]
             Self::Client(peer) => peer.shape(),
             Self::Tcp | Self::Ext4(_) | Self::Bindfs(_) | Self::Duckdb(_) => (None, None),
-            Self::Slurm(_) => (Some(1), None),
+            Self::Slurm(_) | Self::Floor(_) => (Some(1), None),
         }
     }
 
@@ -97,7 +100,7 @@ impl Peer {
             Self::Duckdb(duckdb) => Some(duckdb.folder().to_path_buf()),
             #[cfg(feature = "peer-clients")]
             Self::Client(peer) => peer.folder(),
-            Self::Slurm(_) | Self::Tcp => None,
+            Self::Slurm(_) | Self::Tcp | Self::Floor(_) => None,
         }
     }
 }
@@ -122,8 +125,8 @@ pub struct Target {
     pub processes: Option<PathBuf>,
     /// A system that is no database.
     pub(crate) peer: Option<Peer>,
-    /// Stopped and removed on drop.
-    private: Option<LocalPostgres>,
+    /// A private PostgreSQL, followed by its standbys. They are stopped and removed on drop.
+    private: Vec<LocalPostgres>,
 }
 
 impl Target {
@@ -159,23 +162,52 @@ impl Target {
 
     /// A private PostgreSQL on this machine: fsync and synchronous_commit on, shared_buffers 1 GB.
     pub fn local_postgres() -> anyhow::Result<Self> {
-        let settings = Settings {
+        Self::postgres_with_standbys(0)
+    }
+
+    /// As [`Target::local_postgres`], with standbys that have the same settings. If there are any, a
+    /// commit waits until one of them has synced it too.
+    pub fn postgres_with_standbys(standbys: u32) -> anyhow::Result<Self> {
+        let mut settings = Settings {
             parent: Some(on_disk()),
             ..Settings::bench()
         };
+        if standbys > 0 {
+            let quorum = ("synchronous_standby_names".into(), "ANY 1 (*)".into());
+            settings.config.push(quorum);
+        }
         let server = LocalPostgres::start(&settings)?;
         let url = match local_transport()? {
             Transport::Tcp => server.url(),
             _ => server.socket_url(),
         };
+        let mut private = vec![server];
+        for _ in 0..standbys {
+            private.push(LocalPostgres::start_standby(&private[0], &settings)?);
+        }
         Ok(Self {
             name: "local-postgres".into(),
             urls: vec![url],
-            folder: Some(server.directory().to_path_buf()),
-            nodes: Some(1),
-            replicas: Some(1),
+            folder: Some(private[0].directory().to_path_buf()),
+            nodes: Some(1 + standbys),
+            replicas: Some(1 + standbys),
             durability: Some("fsync".into()),
-            private: Some(server),
+            private,
+            ..Self::default()
+        })
+    }
+
+    /// The servers of a private PostgreSQL, with the primary first. Other targets have none.
+    pub fn private_servers(&mut self) -> &mut [LocalPostgres] {
+        &mut self.private
+    }
+
+    /// A server that only logs messages and writes of blocks, in a file in `folder`. No system with
+    /// a log can be much faster on this machine.
+    pub fn floor(folder: &Path) -> anyhow::Result<Self> {
+        Ok(Self {
+            name: "floor".into(),
+            peer: Some(Peer::Floor(Floor::start(folder)?)),
             ..Self::default()
         })
     }
@@ -231,7 +263,7 @@ impl Target {
 
     /// A PostgreSQL that only this process uses.
     pub(crate) fn is_private(&self) -> bool {
-        self.private.is_some()
+        !self.private.is_empty()
     }
 
     /// What a peer says of itself; empty for a database.

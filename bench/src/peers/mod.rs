@@ -11,6 +11,7 @@ pub(crate) mod bindfs;
 pub(crate) mod clients;
 pub mod duckdb;
 pub(crate) mod ext4;
+pub(crate) mod floor;
 mod fstream;
 mod paper_walk;
 pub(crate) mod slurm;

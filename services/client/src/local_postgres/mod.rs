@@ -29,6 +29,8 @@ use crate::error::{Error, Result};
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a server may take to stop before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for a stop with a checkpoint.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause between two checks of a server that starts or stops.
 const POLL: Duration = Duration::from_millis(5);
 
@@ -82,6 +84,8 @@ pub struct LocalPostgres {
     port: u16,
     /// What the superuser needs over TCP.
     password: Option<String>,
+    /// Starts the server.
+    command: Command,
     child: Child,
 }
 
@@ -112,15 +116,16 @@ impl LocalPostgres {
         Self::start_with(settings, &template::initdb_once)
     }
 
-    /// Starts a standby that streams from `primary`, with the settings of [`Settings::test`].
-    pub fn start_standby(primary: &Self) -> Result<Self> {
-        Self::start_with(&Settings::test(), &|bin, dir, owner| {
+    /// Starts a standby that streams from `primary`, over its Unix socket.
+    pub fn start_standby(primary: &Self, settings: &Settings) -> Result<Self> {
+        Self::start_with(settings, &|bin, dir, owner| {
             // `bin` may hold links to only some of the programs.
             let server = fs::canonicalize(bin.join("postgres"));
             let server = server.map_err(|e| failed("finding pg_basebackup", e))?;
             let mut copy = command(&server.with_file_name("pg_basebackup"), dir, owner);
             copy.arg("-D").arg(dir.join("data"));
-            copy.args(["--dbname", &primary.url(), "--write-recovery-conf"]);
+            // The TCP address has the password, which other users could read in the arguments.
+            copy.args(["--dbname", &primary.socket_url(), "--write-recovery-conf"]);
             copy.args(["--checkpoint=fast", "--no-sync"]);
             run(copy, "pg_basebackup")
         })
@@ -180,13 +185,27 @@ impl LocalPostgres {
             dir: dir.to_owned(),
             port,
             password: None,
+            command: postgres,
             child,
         };
-        server.wait_until_ready(&data)?;
+        server.wait_until_ready()?;
         Ok(server)
     }
 
-    fn wait_until_ready(&mut self, data: &Path) -> Result<()> {
+    /// Stops the server after a checkpoint, as `pg_ctl stop` does. Its files stay.
+    pub fn shut_down(&mut self) {
+        self.stop(Signal::INT, SHUTDOWN_TIMEOUT);
+    }
+
+    /// Starts the server after [`Self::shut_down`], and waits until it accepts connections.
+    pub fn start_again(&mut self) -> Result<()> {
+        let child = self.command.spawn();
+        self.child = child.map_err(|e| failed("starting postgres", e))?;
+        self.wait_until_ready()
+    }
+
+    fn wait_until_ready(&mut self) -> Result<()> {
+        let data = self.dir.join("data");
         let until = Instant::now() + START_TIMEOUT;
         loop {
             // Line 8 of postmaster.pid is the server's state.
@@ -243,15 +262,14 @@ impl LocalPostgres {
         fs::read_to_string(self.dir.join("log")).unwrap_or_default()
     }
 
-    /// Ends the server at once, without a checkpoint: its data is thrown away.
-    fn stop(&mut self) {
+    /// Sends `signal`, and kills the server if it still runs after `timeout`.
+    fn stop(&mut self, signal: Signal, timeout: Duration) {
         // The id of a process that has been waited for may belong to another process.
         if !self.is_running() {
             return;
         }
-        // SIGQUIT is PostgreSQL's immediate shutdown. Unlike SIGKILL, it ends the backends too.
-        let _ = kill_process(Pid::from_child(&self.child), Signal::QUIT);
-        let until = Instant::now() + STOP_TIMEOUT;
+        let _ = kill_process(Pid::from_child(&self.child), signal);
+        let until = Instant::now() + timeout;
         while self.is_running() && Instant::now() < until {
             std::thread::sleep(POLL);
         }
@@ -266,7 +284,8 @@ impl LocalPostgres {
 
 impl Drop for LocalPostgres {
     fn drop(&mut self) {
-        self.stop();
+        // SIGQUIT is PostgreSQL's immediate shutdown. Unlike SIGKILL, it ends the backends too.
+        self.stop(Signal::QUIT, STOP_TIMEOUT);
         let _ = fs::remove_dir_all(&self.dir);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Mutex;
 
+use dbos_client::local_postgres::Settings;
 use testkit::{LocalPostgres, wait_until};
 
 use super::Site;
@@ -43,7 +44,7 @@ fn a_promoted_standby_has_all_acknowledged_work_and_the_worker_follows() {
     let site = Site::empty();
     site.write("input", "content");
     let primary = testkit::postgres(&[]);
-    let standby = LocalPostgres::start_standby(&primary).unwrap();
+    let standby = LocalPostgres::start_standby(&primary, &Settings::test()).unwrap();
     // The standby comes first, so a client that took any server would fail to write.
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port(), primary.port());
     let url = format!("postgres://postgres@{hosts}/postgres?target_session_attrs=read-write");
