@@ -8,7 +8,7 @@
 //! * [`published`]: the committed report, rendered from its CSV files and its [`run_info`].
 //! * [`profile`]: the functions that take the most CPU time.
 //! * [`budgets`]: a node's instructions, wake-ups and syncs per operation, for `make bench`.
-//! * [`bulk`]: the large statements that a figure and the budgets share.
+//! * [`bulk`] and [`everyday`]: the large statements and the small ones that figures and budgets share.
 //! * [`verify`]: whether a run is whole and without errors. It never judges speed.
 //!
 //! An interrupted run goes on where it stopped, unless the commit or the scale changed: then earlier records are set aside. What failed is
@@ -19,6 +19,7 @@ mod affinity;
 mod budgets;
 mod bulk;
 mod csv;
+mod everyday;
 mod figures;
 mod machine;
 mod metrics;
@@ -81,6 +82,9 @@ struct Args {
     /// are paper, beyond, further, costs, and published for all that docs/report has
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// Measure this `dbos` binary [default: the one beside this program]
+    #[arg(long, conflicts_with = "publish")]
+    dbos: Option<PathBuf>,
     /// Also measure this `dbos` binary, in alternating pairs, and print the ratios to it
     #[arg(long, value_name = "DBOS", conflicts_with = "publish")]
     base: Option<PathBuf>,
@@ -112,15 +116,16 @@ struct Args {
     publish: bool,
     /// Do not measure: render docs/report and the README's figures from the data in docs/report
     #[arg(long, conflicts_with_all = [
-        "scale", "only", "base", "again", "repeats", "minutes", "out", "list", "report", "publish",
+        "scale", "only", "dbos", "base", "again", "repeats", "minutes", "out", "list", "report",
+        "publish",
     ])]
     render: bool,
 }
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Count a node's instructions, wake-ups and syncs per operation, which needs valgrind, and the
-    /// requests per row of bulk changes
+    /// Count a node's instructions, wake-ups and syncs per operation, which needs valgrind, the
+    /// requests per row of bulk changes, and what everyday statements cost three replicas
     ///
     /// The exit code is 3 if an operation exceeds its bound.
     Budgets(budgets::Args),
@@ -141,6 +146,9 @@ struct Origin {
     /// The fingerprint of the base binary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     base: Option<String>,
+    /// The fingerprint of the binary of `--dbos`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    dbos: Option<String>,
 }
 
 fn main() -> ExitCode {
@@ -195,11 +203,9 @@ fn run(args: &Args) -> anyhow::Result<usize> {
 /// Runs what the results folder lacks, and writes the report. Returns how many faults there are.
 fn measure(args: &Args, repeats: u32, out: &Path, repository: &Path) -> anyhow::Result<usize> {
     let selected = plan::select(args.scale, args.base.is_some(), &args.only)?;
-    let base = args
-        .base
-        .as_deref()
-        .map(programs::fingerprint)
-        .transpose()?;
+    let fingerprint = |binary: Option<&Path>| binary.map(programs::fingerprint).transpose();
+    let base = fingerprint(args.base.as_deref())?;
+    let dbos = fingerprint(args.dbos.as_deref())?;
     stop_on_ctrl_c()?;
     std::fs::create_dir_all(out)?;
     let _lock = lock(out)?;
@@ -207,6 +213,7 @@ fn measure(args: &Args, repeats: u32, out: &Path, repository: &Path) -> anyhow::
         scale: args.scale.name().into(),
         machine: Machine::look(out, repository),
         base,
+        dbos,
     };
     let mut journal = journal(out, &origin)?;
     if args.again {
@@ -232,7 +239,8 @@ fn measure(args: &Args, repeats: u32, out: &Path, repository: &Path) -> anyhow::
         .as_ref()
         .map(|dbos| start(dbos, &out.join("base"), base_port))
         .transpose()?;
-    let mut systems = start(&built.join("dbos"), out, args.port)?;
+    let dbos = args.dbos.clone().unwrap_or_else(|| built.join("dbos"));
+    let mut systems = start(&dbos, out, args.port)?;
     let minutes = |minutes| Instant::now() + Duration::from_secs(minutes * 60);
     let extent = Extent {
         repeats,
@@ -250,7 +258,7 @@ fn measure(args: &Args, repeats: u32, out: &Path, repository: &Path) -> anyhow::
         .take(args.scale.one_of(1, usize::MAX));
     profile::take(&profiled.collect::<Vec<_>>(), extent, &mut systems, out)?;
     drop(systems);
-    write(args.scale, repeats, &origin, &journal, out)
+    write(args, repeats, &origin, &journal, out)
 }
 
 /// Reserves the results folder. A second run would take this run's clusters for leftovers, and
@@ -296,6 +304,12 @@ fn written_again(
                 out.display()
             );
         }
+        if origin.dbos.is_some() {
+            bail!(
+                "cannot publish: {} has the results of a binary that --dbos named",
+                out.display()
+            );
+        }
         if args.only.is_empty() {
             let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
             due = plan::all(args.scale, false);
@@ -307,7 +321,7 @@ fn written_again(
         }
         output::check(&due, repeats, &journal.records)?;
     }
-    let faults = write(args.scale, repeats, &origin, &journal, out)?;
+    let faults = write(args, repeats, &origin, &journal, out)?;
     if args.publish && args.only.is_empty() {
         published::publish(out, repository)?;
     } else if args.publish {
@@ -317,14 +331,16 @@ fn written_again(
     Ok(faults)
 }
 
-/// Everything there are records of goes into the report.
+/// Everything there are records of goes into the report. Prints the tables of the figures that
+/// `--only` names.
 fn write(
-    scale: Scale,
+    args: &Args,
     repeats: u32,
     origin: &Origin,
     journal: &Journal,
     out: &Path,
 ) -> anyhow::Result<usize> {
+    let scale = args.scale;
     let all = plan::all(scale, origin.base.is_some());
     let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
     let (shown, absent): (Vec<_>, Vec<_>) = all.into_iter().partition(|e| recorded(e.name()));
@@ -354,6 +370,12 @@ fn write(
     };
     output::write(&parts, out)?;
     for shown in parts.figures() {
+        let is_named = args.only.iter().any(|name| name == shown.figure.name);
+        // The rows of a feature's cost have no head.
+        let table = shown.view.table.as_ref().filter(|of| !of.head.is_empty());
+        if let Some(table) = table.filter(|_| is_named) {
+            println!("{}:\n\n{}", shown.figure.name, report::table(table));
+        }
         if let Some(ratios) = &shown.against_base {
             let (name, unit) = (shown.figure.name, shown.figure.unit);
             println!("{name}, {unit}:\n\n{}", report::table(ratios));
@@ -387,6 +409,7 @@ fn journal(out: &Path, origin: &Origin) -> anyhow::Result<Journal> {
     if let Ok(text) = std::fs::read_to_string(&noted) {
         let earlier: Origin = serde_json::from_str(&text).context("reading origin.json")?;
         let alike = (&earlier.scale, &earlier.base) == (&origin.scale, &origin.base)
+            && earlier.dbos == origin.dbos
             && earlier.machine.is_like(&origin.machine);
         if !alike {
             set_aside(out, &earlier.machine.commit)?;
@@ -449,6 +472,7 @@ mod tests {
         let origin = |sources: &str| Origin {
             scale: "default".into(),
             base: None,
+            dbos: None,
             machine: Machine {
                 sources: sources.into(),
                 ..machine::tests::machine()

@@ -58,7 +58,7 @@ pub fn reported(output: &str, label: &str) -> anyhow::Result<f64> {
 /// The URL of a local server's Unix socket. A node's is in the abstract folder @dbos, and the URL
 /// of a private PostgreSQL names its socket already.
 pub fn socket_url(system: &System, url: &str) -> String {
-    if *system == System::Postgres {
+    if matches!(system, System::Postgres | System::ReplicatedPostgres) {
         url.into()
     } else {
         url.replace("@127.0.0.1:", "@%40dbos:")

@@ -143,7 +143,8 @@ pub fn select(scale: Scale, base: bool, only: &[String]) -> anyhow::Result<Vec<E
     Ok(all)
 }
 
-fn planned(selected: &[Experiment], scale: Scale, repeats: u32) -> Duration {
+/// The time that the selected points should take on two cores.
+pub fn planned(selected: &[Experiment], scale: Scale, repeats: u32) -> Duration {
     let runs =
         |points: &[Point]| -> Duration { points.iter().map(|p| p.planned * p.runs(repeats)).sum() };
     let time = |experiment: &Experiment| {
@@ -190,13 +191,13 @@ mod tests {
     }
 
     #[test]
-    fn the_default_report_is_planned_for_about_27_minutes() {
+    fn the_default_report_is_planned_for_about_28_minutes() {
         let minutes_of = |only: &[String]| {
             let selected = select(Scale::Default, false, only).unwrap();
             minutes(planned(&selected, Scale::Default, Scale::Default.repeats()))
         };
         let whole = minutes_of(&[]);
-        assert!((25.0..28.0).contains(&whole), "{whole}");
+        assert!((25.0..28.5).contains(&whole), "{whole}");
         assert!(minutes_of(&[PUBLISHED.into()]) > whole);
         assert!(minutes_of(&["figure-8".into()]) < whole / 2.0);
     }

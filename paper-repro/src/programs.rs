@@ -43,6 +43,16 @@ impl Programs {
         })
     }
 
+    /// For work that needs no program but `dbos`, and no source file.
+    pub fn only(dbos: &Path) -> Self {
+        Self {
+            dbos: dbos.into(),
+            engine: None,
+            built: PathBuf::new(),
+            repository: PathBuf::new(),
+        }
+    }
+
     /// The Python that has DuckDB. `make repro` installs one.
     pub fn duckdb(&self) -> PathBuf {
         bench::peers::duckdb::python_or(self.built.join("../clients/duckdb/bin/python"))

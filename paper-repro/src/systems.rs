@@ -22,6 +22,9 @@ use crate::affinity::Pinned;
 use crate::metrics;
 use crate::programs::Programs;
 
+pub const STANDBYS: u32 = 2;
+/// The database of [`System::NewDatabase`].
+const NEW_DATABASE: &str = "application";
 /// Systems that are up at the same time; the one not used for longest is stopped for the next.
 const UP_MAX: usize = 9;
 /// Ports tried for a cluster.
@@ -70,6 +73,8 @@ pub enum System {
         nodes: u16,
         flags: &'static [&'static str],
     },
+    /// One durable node, whose clients use a new database with the default layout.
+    NewDatabase,
     /// One node like the paper's: its caches are large, and it keeps no old versions.
     Cached(Durability),
     /// Servers behind shaped links.
@@ -77,7 +82,11 @@ pub enum System {
     /// System calls with fsync, on the mounted file system.
     Mount(Mount),
     Postgres,
+    /// PostgreSQL with [`STANDBYS`] standbys. A commit waits for the sync of any one.
+    ReplicatedPostgres,
     Duckdb,
+    /// A server that only logs what it gets.
+    Floor,
     /// By its name in [`bench::PEERS`].
     Peer(&'static str),
     /// The same over TCP. A peer keeps the transport that was selected when it started.
@@ -237,6 +246,13 @@ impl Cluster {
     pub fn metric(&self, name: &str) -> anyhow::Result<f64> {
         let ports = (self.port..).take(self.urls.len());
         ports.map(|port| metrics::read(port, name)).sum()
+    }
+
+    /// The entries that the logs of all groups have committed.
+    pub fn log_entries(&self) -> anyhow::Result<f64> {
+        let ports = (self.port..).take(self.urls.len());
+        let texts: anyhow::Result<Vec<String>> = ports.map(metrics::text).collect();
+        metrics::log_entries(&texts?)
     }
 
     fn config(&self) -> PathBuf {
@@ -416,6 +432,10 @@ impl Systems {
         Ok(&self.ensure(system)?.target)
     }
 
+    pub fn target_mut(&mut self, system: &System) -> anyhow::Result<&mut Target> {
+        Ok(&mut self.ensure(system)?.target)
+    }
+
     pub fn cluster(&mut self, system: &System) -> anyhow::Result<Cluster> {
         let cluster = self.ensure(system)?.cluster.clone();
         cluster.context("this system is no cluster")
@@ -484,6 +504,7 @@ impl Systems {
                 };
                 return self.start_cluster(&shape, &format!("{name}-"), flags);
             }
+            System::NewDatabase => return self.start_with_new_database(),
             System::Cached(durability) => {
                 let one = System::one(*durability);
                 let (cluster, target) = Cluster::start(self, &one, "cached-", &[])?;
@@ -498,6 +519,11 @@ impl Systems {
                 local_postgres::find_bin().map_err(|e| NotInstalled(e.to_string()))?;
                 Target::local_postgres()?
             }
+            System::ReplicatedPostgres => {
+                local_postgres::find_bin().map_err(|e| NotInstalled(e.to_string()))?;
+                Target::postgres_with_standbys(STANDBYS)?
+            }
+            System::Floor => Target::floor(&self.folder)?,
             System::Duckdb => Target::duckdb(&self.programs.duckdb())?,
             System::Peer(name) => peer(name)?,
             System::TcpPeer(name) => {
@@ -517,6 +543,17 @@ impl Systems {
 
     fn start_cluster(&self, system: &System, variant: &str, flags: &[&str]) -> anyhow::Result<Up> {
         let (cluster, target) = Cluster::start(self, system, variant, flags)?;
+        Ok(Up::new(target, Some(cluster)))
+    }
+
+    fn start_with_new_database(&self) -> anyhow::Result<Up> {
+        let one = System::one(Durability::Fsync);
+        let (cluster, mut target) = Cluster::start(self, &one, "new-", &[])?;
+        let created = cluster.sql(&format!("CREATE DATABASE {NEW_DATABASE}"));
+        created.inspect_err(|_| cluster.destroy())?;
+        for url in &mut target.urls {
+            *url = dbos_client::with_parameters(url, &[("dbname", NEW_DATABASE)]);
+        }
         Ok(Up::new(target, Some(cluster)))
     }
 

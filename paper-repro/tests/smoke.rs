@@ -187,6 +187,48 @@ fn every_large_statement_runs_beside_its_probes_on_both_systems() {
 }
 
 #[test]
+fn every_everyday_load_runs_on_both_layouts_and_on_both_peers() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    let dbos = Path::new(env!("CARGO_BIN_EXE_paper-repro")).with_file_name("dbos");
+    let flags = ["--scale", "smoke", "--only", "everyday", "--out", out];
+    let more = ["--port", "27100", "--dbos", dbos.to_str().unwrap()];
+    let ran = paper_repro(&[&flags[..], &more].concat());
+    let printed = text(&ran);
+    assert!(ran.status.success(), "{printed}");
+    check(folder.path(), "everyday");
+    let rows = printed.lines().filter(|line| line.contains("| PostgreSQL"));
+    let speeds: Vec<usize> = rows.map(|row| row.matches('×').count()).collect();
+    // Each load has a row for each peer. The restart comes last, and has one layout.
+    assert_eq!(speeds, [&[2; 22][..], &[1; 2]].concat(), "{printed}");
+    let headlines = std::fs::read_to_string(folder.path().join("headlines.md")).unwrap();
+    assert!(headlines.contains("The worst case is"), "{headlines}");
+
+    let refused = paper_repro(&[&flags[..], &["--publish"]].concat());
+    assert!(text(&refused).contains("a binary that --dbos named"));
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_everyday_statements_keep_their_counts_of_log_entries_and_steps() {
+    let rows = "insert unique foreign pgbench migrate temporary attributes".split(' ');
+    let rows: Vec<String> = rows.map(|name| format!("everyday-{name}")).collect();
+    let mut args = vec!["budgets", "--json", "--port", "23700"];
+    args.extend(rows.iter().map(String::as_str));
+    let ran = paper_repro(&args);
+    // Syncs and wake-ups depend on timers, and so on the machine's speed.
+    assert!(matches!(ran.status.code(), Some(0 | 3)), "{}", text(&ran));
+    let lines = serde_json::Deserializer::from_slice(&ran.stdout).into_iter();
+    let mut lines: Vec<serde_json::Value> = lines.map(Result::unwrap).collect();
+    lines.retain(|line| line["count"] == "entries" || line["count"] == "steps");
+    assert_eq!(lines.len(), 8, "{}", text(&ran));
+    for line in lines {
+        let [value, max] = ["value", "max"].map(|name| line[name].as_f64().unwrap());
+        assert!(value > 0.0 && value <= max, "{line}");
+    }
+}
+
+#[test]
 #[ignore = "long: make test-long"]
 fn long_no_bulk_change_sends_a_request_for_each_row() {
     let ran = paper_repro(&["budgets", "bulk", "--json", "--port", "23500"]);

@@ -18,10 +18,12 @@
 //! A row of the client's count runs the load generator under callgrind instead. The rows of a leader
 //! and of a follower run three nodes, and count one of them.
 //!
-//! The rows of bulk changes count only [`requests`], at full speed.
+//! The rows of bulk changes count only [`requests`], at full speed. The rows of [`everyday`]
+//! statements run at full speed too, on three replicas.
 
 mod callgrind;
 mod driver;
+mod everyday;
 mod node;
 mod requests;
 mod rows;
@@ -36,10 +38,11 @@ use serde::Serialize;
 
 use self::callgrind::Callgrind;
 use self::driver::Driver;
-use self::node::{Home, LOG_WRITES, Node, SYNCS};
+use self::node::{Home, LOG_WRITES, Node};
 use self::rows::{Row, Side, Work};
 use crate::action::block_on;
 use crate::figures::{number, rounded};
+use crate::metrics::SYNCS;
 use crate::pgbench;
 
 /// After a series, the node applies and syncs its last entries within this time.
@@ -137,7 +140,7 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
         block_on(driver::serve(url, row.context("name one row")?))??;
         return Ok(true);
     }
-    let (selected, changes) = rows::select(&all, &args.filter)?;
+    let selected = rows::select(&all, &args.filter)?;
     let dbos = match &args.dbos {
         Some(dbos) => dbos.clone(),
         None => std::env::current_exe()?.with_file_name("dbos"),
@@ -146,11 +149,14 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
         .canonicalize()
         .with_context(|| format!("cannot find {}", dbos.display()))?;
     let mut within_bounds = true;
-    if !selected.is_empty() {
-        within_bounds &= count_instructions(&dbos, &selected, args)?;
+    if !selected.rows.is_empty() {
+        within_bounds &= count_instructions(&dbos, &selected.rows, args)?;
     }
-    if !changes.is_empty() {
-        within_bounds &= block_on(requests::run(&dbos, &changes, args))??;
+    if !selected.changes.is_empty() {
+        within_bounds &= block_on(requests::run(&dbos, &selected.changes, args))??;
+    }
+    if !selected.everyday.is_empty() {
+        within_bounds &= everyday::run(&dbos, &selected.everyday, args)?;
     }
     Ok(within_bounds)
 }

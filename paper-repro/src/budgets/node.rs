@@ -21,12 +21,11 @@ use crate::systems::Durability;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// So long after its start, a node scans its stores for garbage once.
-const FIRST_SCAN: Duration = Duration::from_secs(10);
+pub const FIRST_SCAN: Duration = Duration::from_secs(10);
 const SCAN_SECONDS_MAX: u32 = 30;
 /// An idle node uses less of a core, also under callgrind.
 const IDLE_SHARE_MAX: f64 = 0.15;
 const POLL: Duration = Duration::from_millis(20);
-pub const SYNCS: &str = "raft_engine_sync_log_duration_seconds_count";
 pub const LOG_WRITES: &str = "dbos_log_writes_total";
 /// Polling would add instructions for as long as the client takes. A timed flush would fall into
 /// one window or another by chance. With the default tick, a turn of the event loop would end
@@ -183,13 +182,17 @@ impl Node {
         Ok(())
     }
 
-    /// How often the node's threads have gone to sleep, and so had to be woken.
     pub fn wakeups(&self) -> anyhow::Result<f64> {
-        let process = procfs::process::Process::new(self.child.id().try_into()?)?;
-        let threads = process.tasks()?.flatten();
-        let sleeps = threads.filter_map(|thread| thread.status().ok()?.voluntary_ctxt_switches);
-        Ok(sleeps.sum::<u64>() as f64)
+        wakeups(self.child.id())
     }
+}
+
+/// How often the threads of a process have gone to sleep, and so had to be woken.
+pub fn wakeups(pid: u32) -> anyhow::Result<f64> {
+    let process = procfs::process::Process::new(pid.try_into()?)?;
+    let threads = process.tasks()?.flatten();
+    let sleeps = threads.filter_map(|thread| thread.status().ok()?.voluntary_ctxt_switches);
+    Ok(sleeps.sum::<u64>() as f64)
 }
 
 impl Drop for Node {

@@ -5,6 +5,7 @@ use bench::messages::Shape::PingPong;
 use bench::messages::{self, Shape};
 use bench::{Kind, files, queues};
 
+use super::everyday::{BUDGETS, Budget};
 use super::requests::{CHANGES, Change};
 use crate::figures::runs;
 use crate::systems::Durability::{self, Fsync, Memory};
@@ -248,14 +249,20 @@ pub fn all() -> Vec<Row> {
 
 fn names(rows: &[Row]) -> Vec<&'static str> {
     let changes = CHANGES.map(|(name, _)| name);
-    rows.iter().map(|row| row.name).chain(changes).collect()
+    let everyday = BUDGETS.map(|budget| budget.name);
+    let rows = rows.iter().map(|row| row.name);
+    rows.chain(changes).chain(everyday).collect()
 }
 
-/// The rows and bulk changes whose names contain a text of `filter`, or all if it is empty.
-pub fn select<'a>(
-    all: &'a [Row],
-    filter: &[String],
-) -> anyhow::Result<(Vec<&'a Row>, Vec<Change>)> {
+/// The rows of each kind.
+pub struct Selected<'a> {
+    pub rows: Vec<&'a Row>,
+    pub changes: Vec<Change>,
+    pub everyday: Vec<Budget>,
+}
+
+/// The rows whose names contain a text of `filter`, or all if it is empty.
+pub fn select<'a>(all: &'a [Row], filter: &[String]) -> anyhow::Result<Selected<'a>> {
     let names = names(all);
     for text in filter {
         let is_known = names.iter().any(|name| name.contains(text));
@@ -269,7 +276,12 @@ pub fn select<'a>(
         |name: &str| filter.is_empty() || filter.iter().any(|text| name.contains(text));
     let rows = all.iter().filter(|row| is_selected(row.name));
     let changes = CHANGES.into_iter().filter(|(name, _)| is_selected(name));
-    Ok((rows.collect(), changes.collect()))
+    let everyday = BUDGETS.into_iter().filter(|of| is_selected(of.name));
+    Ok(Selected {
+        rows: rows.collect(),
+        changes: changes.collect(),
+        everyday: everyday.collect(),
+    })
 }
 
 #[cfg(test)]
@@ -281,13 +293,14 @@ mod tests {
         let all = all();
         let names = |filter: &[&str]| {
             let filter: Vec<String> = filter.iter().map(ToString::to_string).collect();
-            let (rows, changes) = select(&all, &filter)?;
-            let changes = changes.iter().map(|(name, _)| *name);
-            anyhow::Ok(Vec::from_iter(
-                rows.iter().map(|row| row.name).chain(changes),
-            ))
+            let selected = select(&all, &filter)?;
+            let rows = selected.rows.iter().map(|row| row.name);
+            let changes = selected.changes.iter().map(|(name, _)| *name);
+            let everyday = selected.everyday.iter().map(|budget| budget.name);
+            anyhow::Ok(Vec::from_iter(rows.chain(changes).chain(everyday)))
         };
-        assert_eq!(names(&[]).unwrap().len(), all.len() + CHANGES.len());
+        assert_eq!(names(&[]).unwrap(), super::names(&all));
+        assert_eq!(names(&["idle"]).unwrap(), ["everyday-idle"]);
         assert_eq!(names(&["cascade"]).unwrap(), ["bulk-cascade"]);
         assert_eq!(
             names(&["queue", "fifo"]).unwrap(),

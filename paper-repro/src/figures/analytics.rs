@@ -11,7 +11,7 @@ use std::time::Duration;
 use bench::analytics::{Options, QUESTIONS, Report, Workload};
 
 use super::data::{Data, bars, lowest};
-use super::view::{cell, span, times};
+use super::view::{cell, times};
 use super::{BEYOND, Figure, Part, Plan, Table, View, number, ranged, runs};
 use crate::action::{Outcome, block_on};
 use crate::plan::Point;
@@ -105,14 +105,19 @@ impl Suite {
         }
     }
 
+    /// TPC-H runs in a new database, as a user's tables would. The cookbook's tables are copies of
+    /// the services' tables, so they stay in the database `dbos`, which is spread.
+    fn node(self) -> System {
+        match self {
+            Self::Tpch(_) => System::NewDatabase,
+            Self::Cookbook => System::own("analytics", 1),
+        }
+    }
+
     /// The x of its geometric mean.
     fn mean(self) -> f64 {
         self.x() + self.queries().len() as f64
     }
-}
-
-fn node() -> System {
-    System::own("analytics", 1)
 }
 
 fn jobs(scale: Scale) -> u32 {
@@ -157,7 +162,7 @@ impl Shared {
             runs_min: 1,
             reload,
         };
-        if *system == node() {
+        if *system == self.suite.node() {
             systems.prepared(system, |_, cluster| {
                 cluster.set("statement_timeout_ms", STATEMENT_TIMEOUT_MS)
             })?;
@@ -214,7 +219,7 @@ impl Shared {
 fn points(suite: Suite, scale: Scale, seconds: [u64; 3]) -> Vec<Point> {
     let shared = Shared::new(suite, scale);
     let systems = [
-        (DBOS, node()),
+        (DBOS, suite.node()),
         (POSTGRES, System::Postgres),
         (DUCKDB, System::Duckdb),
     ];
@@ -256,7 +261,10 @@ fn plan_load(scale: Scale) -> Plan {
         let action = move |systems: &mut Systems| shared.load(systems, &system);
         Point::new(series, 0.0, Box::new(action)).lasting(Duration::from_secs(seconds))
     };
-    let systems = [(DBOS, node(), 25), (POSTGRES, System::Postgres, 12)];
+    let systems = [
+        (DBOS, shared.suite.node(), 25),
+        (POSTGRES, System::Postgres, 12),
+    ];
     let ours = format!(
         "Each run starts a new server. It loads the eight tables of TPC-H at scale {} from CSV \
          files, with their primary keys, and creates seven indexes. It then executes each of the 22 \
@@ -339,17 +347,8 @@ fn sentence(data: &Data<'_>, suite: Suite) -> Option<String> {
 fn view(data: &Data<'_>, suites: &[Suite]) -> View {
     let sentences: Option<Vec<String>> =
         suites.iter().map(|suite| sentence(data, *suite)).collect();
-    let speeds = |peer| span(suites.iter().map(|suite| speed(data, peer, suite.mean())));
     View {
         summary: sentences.map(|sentences| sentences.join(" ")),
-        headline: speeds(POSTGRES)
-            .zip(speeds(DUCKDB))
-            .map(|(postgres, duckdb)| {
-                format!(
-                    "By each suite's geometric mean, analytical queries reach {postgres} \
-                     PostgreSQL's speed and {duckdb} DuckDB's."
-                )
-            }),
         panels: suites
             .iter()
             .flat_map(|suite| panels(data, *suite))

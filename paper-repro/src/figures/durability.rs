@@ -84,12 +84,10 @@ fn view(data: &Data<'_>) -> View {
     };
     let headline = || {
         Some(format!(
-            "At full load, the default three replicas durably schedule {} tasks/s, and one node {}: \
-             {} and {} PostgreSQL's rate.",
+            "At full load, three replicas durably schedule {} tasks/s: {} the rate of \
+             PostgreSQL alone.",
             rounded(three?.ours.median),
-            rounded(one?.ours.median),
             times(Some(three?.ratio))?,
-            times(Some(one?.ratio))?,
         ))
     };
     let panel = |title, y_label, metric| Panel {

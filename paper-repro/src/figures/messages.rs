@@ -8,10 +8,10 @@ use bench::messages::{Shape, Spec};
 use dbos_client::Transport;
 
 use super::data::{Data, bars, highest, lowest};
-use super::papers;
 use super::view::Bound::{AtLeast, AtMost};
 use super::view::{span, times};
 use super::{Check, Figure, Part, Plan, View, runs};
+use super::{floor, papers};
 use crate::plot::{Mark, Panel};
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
@@ -24,13 +24,15 @@ const DBOS_UNIX: &str = "DBOS, Unix socket";
 const DBOS_SHARED: &str = "DBOS, shared memory";
 /// Only in Figure 8.
 pub const DBOS_ONE_CONNECTION: &str = "DBOS, TCP, one connection for all receivers";
-const GRPC: &str = "gRPC, TCP";
+pub const GRPC: &str = "gRPC, TCP";
 const GRPC_UNIX: &str = "gRPC, Unix socket";
 /// The paper's kind of stream.
 pub const STREAM: &str = "gRPC stream, one write per message, TCP";
 const MERGED: &str = "gRPC stream, merged writes, TCP";
 const NATS: &str = "NATS core (stores nothing), TCP";
 const RAW: &str = "raw TCP";
+/// Only in Figure 8.
+pub const RELAY: &str = "floor: a relay that only logs, TCP";
 const BATCH_MESSAGES: u32 = 20;
 /// Bytes of a message and senders, for Figures 6 and 7.
 const CASES: [(usize, u32); 4] = [(64, 1), (64, 10), (8192, 1), (8192, 10)];
@@ -154,6 +156,9 @@ fn sides(shape: Shape, is_compared: bool) -> Vec<Side> {
     if shape == Shape::PingPong {
         sides.push(tcp(RAW, "tcp"));
     }
+    if shape == Shape::FanOut {
+        sides.push((RELAY, System::Floor, Transport::Tcp));
+    }
     sides
 }
 
@@ -162,6 +167,7 @@ fn is_detail(shape: Shape, series: &str, x: f64, compared: f64) -> bool {
     match shape {
         _ if x == compared => series == DBOS_SHARED,
         Shape::FanOut => x > 0.0 || ![DBOS, GRPC].contains(&series),
+        _ if series == DBOS_EXACTLY_ONCE => true,
         Shape::Batch => [GRPC, NATS].contains(&series),
         _ => series == NATS,
     }
@@ -248,9 +254,6 @@ fn ping_pong(data: &Data<'_>) -> View {
                  each receiver is a standing call and does not poll."
             )
         }),
-        headline: span(rates).map(|span| {
-            format!("With at-most-once delivery, a message and its reply reach {span} gRPC's rate.")
-        }),
         panels: panels(data, Shape::PingPong, GRPC, &paper),
         checks: vec![
             Check::ratio(
@@ -315,6 +318,22 @@ fn batch(data: &Data<'_>) -> View {
     }
 }
 
+/// What this machine allows with 40 receivers, if the relay was measured.
+fn fan_out_floor(data: &Data<'_>) -> Option<String> {
+    let rate = |series| Some(data.value((series, FORTY))?.median);
+    let rates = floor::Rates {
+        floor: rate(RELAY)?,
+        needed: rate(GRPC)? * papers::FAN_OUT_OF_GRPC,
+        ours: rate(DBOS)?,
+    };
+    Some(format!(
+        " On these {} cores, a relay that only logs each message reaches {} gRPC's throughput. {}",
+        data.cores,
+        times(data.ratio((RELAY, FORTY), (GRPC, FORTY)))?,
+        rates.sentence("A round"),
+    ))
+}
+
 fn fan_out(data: &Data<'_>) -> View {
     let [rate, p50] =
         [Metric::Value, Metric::P50].map(|of| data.ratio_of(of, (DBOS, FORTY), (GRPC, FORTY)));
@@ -323,10 +342,11 @@ fn fan_out(data: &Data<'_>) -> View {
         Some(format!(
             "With 40 receivers and delivery at most once, DBOS reaches {} gRPC's throughput, at {} \
              its median latency. A separate series, in which the receivers share one connection, reaches {}. In DBOS's \
-             favour, a fan-out is one transaction per partition, where the paper has 40.",
+             favour, a fan-out is one transaction per partition, where the paper has 40.{}",
             times(rate)?,
             times(p50)?,
             times(shared)?,
+            fan_out_floor(data).unwrap_or_default(),
         ))
     };
     View {

@@ -27,7 +27,9 @@ mod data;
 mod disk_share;
 mod durability;
 mod engine;
+mod everyday;
 mod failover;
+mod floor;
 mod idle;
 mod jobs;
 mod large_statements;
@@ -73,6 +75,7 @@ pub const PUBLISHED: &str = "published";
 
 /// The figures of the report's second page, in its order.
 pub const COMPARED: [&str; 12] = [
+    everyday::FIGURE.name,
     durability::FIGURE.name,
     failover::FIGURE.name,
     jobs::FIGURE.name,
@@ -81,7 +84,6 @@ pub const COMPARED: [&str; 12] = [
     mount::FIGURE.name,
     services::WORKFLOWS.name,
     services::TRANSFERS.name,
-    tpcb::FIGURE.name,
     analytics::FIGURE.name,
     code_size::FIGURE.name,
     model::FIGURE.name,
@@ -177,7 +179,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 69] = [
+pub const ALL: [&Figure; 70] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -187,6 +189,7 @@ pub const ALL: [&Figure; 69] = [
     &parallel_files::BY_NODES,
     &metadata::CREATE_DELETE,
     &metadata::AGGREGATE,
+    &everyday::FIGURE,
     &durability::FIGURE,
     &failover::FIGURE,
     &services::TRANSFERS,

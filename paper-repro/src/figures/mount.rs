@@ -2,7 +2,7 @@
 
 use bench::files::{Layout, Shape};
 
-use super::data::Data;
+use super::data::{Data, lowest};
 use super::view::span;
 use super::{BEYOND, Figure, Plan, View, chart, runs};
 use crate::scale::Scale;
@@ -65,12 +65,19 @@ fn plan(scale: Scale) -> Plan {
 }
 
 fn view(data: &Data<'_>) -> View {
-    let of_ext4 = (0..SHAPES.len()).map(|x| data.ratio((UP, x as f64), (EXT4, x as f64)));
+    let of_ext4 = |x: usize| data.ratio((UP, x as f64), (EXT4, x as f64));
+    let headline = || {
+        let all = (0..SHAPES.len()).map(of_ext4);
+        let worst = lowest(all.clone());
+        let (label, _) = SHAPES[all.clone().position(|ratio| ratio == worst)?];
+        Some(format!(
+            "The mount reads, writes and creates at {} ext4's rate. The worst case is “{label}”.",
+            span(all)?
+        ))
+    };
     let pairs = [[UP, EXT4], [DBOS, EXT4], [WRITE_BACK, EXT4], [DBOS, BINDFS]];
     View {
-        headline: span(of_ext4).map(|span| {
-            format!("The default cluster's mount reads, writes and creates at {span} ext4's rate.")
-        }),
+        headline: headline(),
         ..chart::cases(data, &pairs)
     }
 }

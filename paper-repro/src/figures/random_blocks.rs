@@ -10,7 +10,7 @@ use bench::files::{Calls, Layout, MIX, Shape};
 use super::data::{Data, bars};
 use super::view::Bound::AtLeast;
 use super::view::{NEARLY, cell, ranged, times};
-use super::{Check, Figure, Part, Plan, Table, View, runs};
+use super::{Check, Figure, Part, Plan, Table, View, floor, runs};
 use crate::plot::Panel;
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
@@ -21,6 +21,7 @@ pub const DBOS: &str = "DBOS";
 pub const EXT4: &str = "ext4, fstream";
 pub const DBOS_BUFFERS: &str = "DBOS, 20 buffers";
 const EXT4_POSITIONED: &str = "ext4, pread and pwrite";
+pub const BARE: &str = "floor: a bare server with a log";
 const DBOS_SYNCED: &str = "DBOS, fsync";
 const EXT4_SYNCED: &str = "ext4, fsync";
 /// A shape's index is its x.
@@ -88,6 +89,12 @@ fn plan(scale: Scale) -> Plan {
             let is_detail = series == DBOS_BUFFERS || (series == EXT4_POSITIONED && !writes);
             points.push(runs::alone(point).labelled(label).detail_if(is_detail));
         }
+        if writes {
+            let kind = runs::files_by(Calls::Paper, shape, layout);
+            let load = runs::load(System::Floor, kind, clients, duration);
+            let point = runs::settled(scale, runs::point(BARE, x, load, 200));
+            points.push(runs::alone(point).labelled(label));
+        }
     }
     let ours = format!(
         "{clients} clients and users, each with {} files of {} blocks of 2 KB. One node runs an \
@@ -143,6 +150,27 @@ fn table(data: &Data<'_>) -> Table {
     Table { head, rows }
 }
 
+/// What this machine allows for writes, if the bare server was measured.
+fn write_floor(data: &Data<'_>) -> Option<String> {
+    let rates = |x| {
+        Some(floor::Rates {
+            floor: data.value((BARE, x))?.median,
+            needed: data.value((EXT4, x))?.max * NEARLY,
+            ours: data.value((DBOS, x))?.median,
+        })
+    };
+    let ratio = |x| times(data.ratio((BARE, x), (EXT4, x)));
+    Some(format!(
+        " On these {} cores, a bare server that only logs each write reaches {} and {} ext4's \
+         rate. {} {}",
+        data.cores,
+        ratio(1.0)?,
+        ratio(3.0)?,
+        rates(1.0)?.sentence("A write to one file"),
+        rates(3.0)?.sentence("A write to 20 files"),
+    ))
+}
+
 fn view(data: &Data<'_>) -> View {
     let writes = |quantity, x| {
         let fastest = data.value((EXT4, x)).map(|theirs| theirs.max);
@@ -164,12 +192,13 @@ fn view(data: &Data<'_>) -> View {
         Some(format!(
             "With the paper's calls, writes run at {} ext4's rate in one file, and {} across 20 \
              files. Reads run at {} and {}.{} The checks divide by ext4's fastest run, so their \
-             ratios are lower.",
+             ratios are lower.{}",
             ratio(1.0)?,
             ratio(3.0)?,
             ratio(0.0)?,
             ratio(2.0)?,
             usual.unwrap_or_default(),
+            write_floor(data).unwrap_or_default(),
         ))
     };
     View {

@@ -3,7 +3,8 @@
 //! The paper's 80 cores are those of its database hosts, and its clients run elsewhere. Here the
 //! node therefore gets one core, and the load generator the others. The loop is open, so a stall
 //! delays every call that is due during it. Each run has a new node, because an overloaded run
-//! would leave its compactions to the next.
+//! would leave its compactions to the next. The runs of the search are long enough to include the
+//! node's first spills of rows to RocksDB.
 
 use std::time::Duration;
 
@@ -45,6 +46,10 @@ const PAPER_IN_FLIGHT: u32 = 40;
 const PEAK_IN_FLIGHT: u32 = 160;
 /// The median of this many runs decides a probe of the search.
 const RUNS_PER_PROBE: usize = 3;
+/// The planned number. The third run is needed only if the first two disagree.
+const PLANNED_RUNS_PER_PROBE: f64 = 2.2;
+/// Of the load generator.
+const WARM_UP_MAX: Duration = Duration::from_secs(2);
 /// The planned time to start a node, register its workers, check its rows and remove it.
 const SETUP_MS: u64 = 1000;
 
@@ -115,12 +120,20 @@ fn search(probes: u32, mut passes: impl FnMut(f64) -> anyhow::Result<bool>) -> a
     Ok(passed.unwrap_or(0.0))
 }
 
-/// Of the runs at `rate`, the one with the median p99.
-fn probe(systems: &mut Systems, rate: f64, duration: Duration) -> anyhow::Result<Outcome> {
+fn is_under_tail(outcome: &Outcome) -> bool {
+    let p99 = Metric::P99.of(&outcome.rows[0]);
+    p99.is_some_and(|us| us < TAIL_US)
+}
+
+/// The run with the median p99. Once a majority of the runs agree, further runs cannot move the
+/// median across the bound. They are left out, and the slowest of the majority stands for it.
+fn probe(mut run: impl FnMut() -> anyhow::Result<Outcome>) -> anyhow::Result<Outcome> {
     let mut outcomes = Vec::new();
-    for _ in 0..RUNS_PER_PROBE {
-        let outcome = on_new_node(systems, load(Policy::Fifo, Some(rate), duration), 0.0)?;
+    let mut passed = 0;
+    while passed.max(outcomes.len() - passed) <= RUNS_PER_PROBE / 2 {
+        let outcome = run()?;
         anyhow::ensure!(outcome.rows[0].errors == 0, "{}", outcome.errors.join("; "));
+        passed += usize::from(is_under_tail(&outcome));
         outcomes.push(outcome);
     }
     outcomes.sort_by_key(|outcome| outcome.rows[0].latency.map_or(u64::MAX, |l| l.p99));
@@ -133,10 +146,9 @@ fn search_point(probes: u32, duration: Duration) -> Point {
     let action = move |systems: &mut Systems| {
         let (mut best, mut last) = (None, None);
         let rate = search(probes, |rate| {
-            let outcome = probe(systems, rate, duration)?;
-            let passes = Metric::P99
-                .of(&outcome.rows[0])
-                .is_some_and(|us| us < TAIL_US);
+            let load = load(Policy::Fifo, Some(rate), duration);
+            let outcome = probe(|| on_new_node(systems, load.clone(), 0.0))?;
+            let passes = is_under_tail(&outcome);
             *(if passes { &mut best } else { &mut last }) = Some(outcome);
             Ok(passes)
         })?;
@@ -144,8 +156,8 @@ fn search_point(probes: u32, duration: Duration) -> Point {
         outcome.rows[0].value = rate;
         Ok(outcome)
     };
-    let each = duration.mul_f64(1.2) + Duration::from_millis(SETUP_MS);
-    let all = each * probes * RUNS_PER_PROBE as u32;
+    let each = duration + (duration / 5).min(WARM_UP_MAX) + Duration::from_millis(SETUP_MS);
+    let all = (each * probes).mul_f64(PLANNED_RUNS_PER_PROBE);
     runs::planned(Point::new(SEARCH, 0.0, Box::new(action)).once(), all, 0)
 }
 
@@ -153,14 +165,15 @@ fn plan(scale: Scale) -> Plan {
     let rates = scale.pick(&[1.0], &[0.25, 1.0, 2.0], &[0.25, 0.5, 1.0, 1.5, 2.0, 3.0]);
     let probes = scale.pick(&[2], &[5], &[7])[0];
     let open = Duration::from_millis(scale.pick(&[200], &[5000], &[10_000])[0]);
-    let mut points = vec![search_point(probes, open)];
+    let probed = Duration::from_millis(scale.one_of(200, 15_000));
+    let mut points = vec![search_point(probes, probed)];
     for (policy, series, peak) in [
         (Policy::Fifo, FIFO, FIFO_PEAK),
         (Policy::LeastLoaded, LEAST_LOADED, LEAST_LOADED_PEAK),
     ] {
         for rate in rates.iter().map(|factor| factor * LOADED_PER_S) {
             let point = point(series, rate, load(policy, Some(rate), open));
-            points.push(point.detail_if(rate != LOADED_PER_S));
+            points.push(point.detail_if((series, rate) != (FIFO, LOADED_PER_S)));
         }
         for in_flight in [PAPER_IN_FLIGHT, PEAK_IN_FLIGHT] {
             let closed = Load {
@@ -172,10 +185,10 @@ fn plan(scale: Scale) -> Plan {
     }
     let ours = format!(
         "One node with memory durability and 8,000 workers on 40 keys. All its threads share one \
-         core, and the load generator has the others. Each run of the open loop lasts {} s on a \
-         new node, and latency counts from a call's scheduled start. A search of {probes} probes \
-         finds the highest rate with a p99 under 1 ms, and the median of {RUNS_PER_PROBE} such \
-         runs decides each probe. Closed loops compare the policies: with the paper's \
+         core, and the load generator has the others. Each run of the open loop has a new node, \
+         and latency counts from a call's scheduled start. A search of {probes} probes finds the \
+         highest rate with a p99 under 1 ms, and the median of {RUNS_PER_PROBE} runs decides each \
+         probe. The open loop at fixed rates runs for {} s. Closed loops compare the policies: with the paper's \
          {PAPER_IN_FLIGHT} calls in flight, and with {PEAK_IN_FLIGHT}.",
         open.as_secs_f64()
     );
@@ -202,7 +215,15 @@ fn panel(data: &Data<'_>, title: &'static str, metric: Metric, mark: Mark) -> Pa
     }
 }
 
+/// The length of a run of the search: its calls divided by its rate.
+fn probed_seconds(data: &Data<'_>) -> Option<f64> {
+    let records = data.results.counting(SEARCH);
+    let row = records.first()?.rows.first()?;
+    (row.value > 0.0).then(|| (row.count as f64 / row.value * 10.0).round() / 10.0)
+}
+
 fn view(data: &Data<'_>) -> View {
+    let length = probed_seconds(data).map(|s| format!(" Each run lasts {} s.", number(s)));
     let under_tail = data.value((SEARCH, 0.0));
     let least_loaded = |in_flight: u32| {
         let x = f64::from(in_flight);
@@ -227,10 +248,11 @@ fn view(data: &Data<'_>) -> View {
     });
     let summary = || {
         Some(format!(
-            "{}{} In a closed loop of {PAPER_IN_FLIGHT} calls, it reaches {} tasks/s with FIFO, \
+            "{}{}{} In a closed loop of {PAPER_IN_FLIGHT} calls, it reaches {} tasks/s with FIFO, \
              and {} as many with least-loaded. With {PEAK_IN_FLIGHT} calls, these figures are {} \
              and {}. In DBOS's favour, there is no network, and one core need not scale to 80.",
             bounded.as_ref()?,
+            length.as_deref().unwrap_or_default(),
             paused.as_deref().unwrap_or_default(),
             fifo(PAPER_IN_FLIGHT)?,
             times(least_loaded(PAPER_IN_FLIGHT))?,
@@ -242,7 +264,6 @@ fn view(data: &Data<'_>) -> View {
     let tail = Mark::Level(TAIL_US, "paper: under 1 ms");
     View {
         summary: summary(),
-        headline: bounded,
         panels: vec![
             panel(data, "(a) Median latency", Metric::P50, median),
             panel(data, "(b) p99 latency", Metric::P99, tail),
@@ -276,6 +297,31 @@ fn view(data: &Data<'_>) -> View {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_probe_has_a_third_run_only_if_two_disagree() {
+        let probed = |tails: &[u64]| {
+            let mut tails = tails.iter();
+            let outcome = probe(|| {
+                let p99 = *tails.next().expect("a run too many");
+                let mut outcome = runs::outcome(1, [(0.0, 1.0)], "");
+                outcome.rows[0].latency = Some(bench::Latency {
+                    p50: 1,
+                    p95: 1,
+                    p99,
+                    p999: p99,
+                    max: p99,
+                });
+                Ok(outcome)
+            });
+            assert_eq!(tails.next(), None);
+            outcome.unwrap().rows[0].latency.unwrap().p99
+        };
+        assert_eq!(probed(&[900, 300]), 900);
+        assert_eq!(probed(&[1000, 4000]), 4000);
+        assert_eq!(probed(&[4000, 300, 900]), 900);
+        assert_eq!(probed(&[300, 4000, 1000]), 1000);
+    }
 
     #[test]
     fn the_search_returns_the_highest_rate_that_passed() {

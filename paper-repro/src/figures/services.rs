@@ -202,7 +202,10 @@ fn plan_workflows(scale: Scale) -> Plan {
     let mut points = Vec::new();
     for (x, (label, shape)) in (0..).map(f64::from).zip(WORKFLOW_SHAPES) {
         let kind = Kind::Workflow(workflow::Spec { shape, stored: 0 });
-        for (series, load) in both(&kind, 64, scale, 700) {
+        let [(_, mut ours), postgres] = both(&kind, 64, scale, 700);
+        // DBOS Transact creates a database of its own.
+        ours.system = System::NewDatabase;
+        for (series, load) in [(DBOS, ours), postgres] {
             points.push(runs::point(series, x, load, 700).labelled(label));
         }
     }

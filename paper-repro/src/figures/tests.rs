@@ -243,6 +243,39 @@ fn a_shared_connection_is_shown_but_not_judged() {
 }
 
 #[test]
+fn a_floor_is_plotted_and_described_but_not_judged() {
+    let is_plotted = |view: &View, name: &str| {
+        let mut series = view.panels.iter().flat_map(|panel| &panel.series);
+        series.any(|series| series.name == name && !series.points.is_empty())
+    };
+    let fan_out = view(&messages::FAN_OUT, |series, _| match series {
+        messages::RELAY => (2500.0, 1),
+        messages::GRPC => (1000.0, 100),
+        _ => (1250.0, 100),
+    });
+    assert_eq!(fan_out.verdict(), Verdict::Not);
+    assert!(is_plotted(&fan_out, messages::RELAY));
+    let said = "reaches 2.50 × gRPC's throughput. A round takes 400 µs there, and may take 435 µs \
+                to pass. DBOS takes 800 µs.";
+    assert!(summary(&fan_out).ends_with(said), "{}", summary(&fan_out));
+
+    let blocks = view(&random_blocks::FIGURE, |series, x| match (series, x) {
+        (random_blocks::BARE, 1.0) => (100_000.0, 1),
+        (random_blocks::EXT4, _) => (25_000.0, 1),
+        _ => (5000.0, 1),
+    });
+    assert_eq!(blocks.verdict(), Verdict::Not);
+    assert!(is_plotted(&blocks, random_blocks::BARE));
+    for said in [
+        "reaches 4 × and 0.20 × ext4's rate",
+        "one file takes 10 µs there, and may take 50 µs to pass. DBOS takes 200 µs.",
+        "20 files takes 200 µs there, but would need 50 µs to pass.",
+    ] {
+        assert!(summary(&blocks).contains(said), "{}", summary(&blocks));
+    }
+}
+
+#[test]
 fn messages_run_alone_for_two_seconds_and_stand_on_linear_axes() {
     for figure in [&messages::PING_PONG, &messages::BATCH, &messages::FAN_OUT] {
         for point in (figure.plan)(Scale::Default).points {
@@ -344,7 +377,6 @@ fn analytical_speed_is_the_peers_time_divided_by_ours() {
     let tpch = "4 × PostgreSQL's speed and 0.80 × DuckDB's. The worst query runs at 0.50 ×";
     assert!(summary(&view).contains(tpch), "{}", summary(&view));
     assert!(summary(&view).ends_with("runs at 4 × PostgreSQL's."));
-    assert!(view.headline.unwrap().contains("4 to 4 × PostgreSQL's"));
 }
 
 #[test]

@@ -11,7 +11,7 @@ pub const NEARLY: f64 = 0.8;
 pub struct View {
     /// The result in words. `None` if the table says it all, or if a needed run is missing.
     pub summary: Option<String>,
-    /// One result in plain words, for the README.
+    /// One result of the default cluster in plain words, for the README.
     pub headline: Option<String>,
     pub panels: Vec<Panel>,
     pub checks: Vec<Check>,

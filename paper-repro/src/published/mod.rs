@@ -3,13 +3,16 @@
 //! The CSV files and `run.json` are the data. The pages, the plots and the README's headlines are
 //! always rendered from them. A later run may replace some experiments; `run.json` then names their
 //! commit and date. Only the figures of the group `published` get here.
+//!
+//! The code may be newer than the data. The report then lacks the figures and points that were added
+//! since, and still has a figure that has left the group. The next whole publication ends both.
 
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, bail};
 
-use crate::plan::Experiment;
+use crate::plan::{Experiment, Point};
 use crate::record::Results;
 use crate::report::{self, Parts};
 use crate::run_info::{self, RunInfo};
@@ -37,22 +40,24 @@ impl Data {
     fn read(folder: &Path) -> anyhow::Result<Self> {
         let run = read_run(folder)?;
         let all = plan::all(run.scale, false).into_iter();
-        let all = all.filter(|e| e.figure.is_published());
-        let (experiments, absent): (Vec<_>, Vec<_>) =
+        let (mut experiments, mut absent): (Vec<_>, Vec<_>) =
             all.partition(|e| run.usage(e.name()).is_some());
         let mut records = Vec::new();
-        for experiment in &experiments {
+        for experiment in &mut experiments {
             let path = folder.join(format!("{}.csv", experiment.name()));
             let parsed = csv::records(experiment, &read(&path)?);
             let parsed = parsed.with_context(|| format!("cannot parse {}", path.display()))?;
+            let was_measured =
+                |point: &Point| parsed.iter().any(|r| r.is_of(&point.series, point.x));
+            experiment.points.retain(was_measured);
             let repeats = run.repeats_of(experiment.name());
             output::check(std::slice::from_ref(experiment), repeats, &parsed)?;
             records.extend(parsed);
         }
-        let absent = absent.iter().filter(|e| e.figure.runs_at(run.scale));
+        absent.retain(|e| e.figure.is_published() && e.figure.runs_at(run.scale));
         Ok(Self {
             results: output::results(&experiments, &records),
-            missing: absent.map(|e| e.name().to_string()).collect(),
+            missing: absent.iter().map(|e| e.name().to_string()).collect(),
             run,
             experiments,
         })

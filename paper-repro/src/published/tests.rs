@@ -40,9 +40,17 @@ fn one_group_measures_all_that_is_published_within_90_minutes() {
     let folder = repository().join(FOLDER);
     let run = read_run(&folder).unwrap();
     assert!(run.minutes() <= MINUTES_MAX, "{}", run.minutes());
+    // The paper's figures have exact plans. The others count with their recorded time, if any.
     let group = plan::select(run.scale, false, &[figures::PUBLISHED.into()]).unwrap();
-    assert_eq!(run.experiments.len(), group.len());
-    assert!(group.iter().all(|e| run.usage(e.name()).is_some()));
+    let seconds = |experiment: &Experiment| {
+        let planned = plan::planned(std::slice::from_ref(experiment), run.scale, run.repeats);
+        match (experiment.figure.part, run.usage(experiment.name())) {
+            (figures::Part::Paper(_), _) | (_, None) => planned.as_secs_f64(),
+            (_, Some(usage)) => usage.seconds,
+        }
+    };
+    let next_minutes = group.iter().map(seconds).sum::<f64>() / 60.0;
+    assert!(next_minutes <= MINUTES_MAX, "{next_minutes}");
     for entry in fs::read_dir(folder).unwrap() {
         let file = entry.unwrap().file_name().into_string().unwrap();
         if let Some(name) = file.strip_suffix(".csv").or(file.strip_suffix(".svg")) {

@@ -1,16 +1,10 @@
-//! The README's block: the count of verdicts, then a few results in plain words.
+//! The README's block: the count of verdicts, then the default cluster's results in plain words.
 
 use super::{Parts, Shown, tally};
 
-/// The figures whose headlines the README shows, in this order.
-const HEADLINES: [&str; 6] = [
-    "durability",
-    "figure-5",
-    "failover",
-    "analytics",
-    "figure-6",
-    "mount",
-];
+/// The figures whose headlines the README shows, in this order. Each headline is about the three
+/// replicas of `dbos up`. One that covers several loads names the worst.
+const HEADLINES: [&str; 4] = ["everyday", "durability", "failover", "mount"];
 
 pub fn headlines(parts: &Parts<'_>) -> String {
     let shown = parts.figures();
@@ -18,7 +12,7 @@ pub fn headlines(parts: &Parts<'_>) -> String {
     let cited: Vec<&Shown<'_>> = shown.iter().filter(is_cited).collect();
     let mut text = format!(
         "Of the paper's results, [the report](docs/report/summary.md) reproduces {}.\n\
-         See its [comparisons](docs/report/comparisons.md).\n\n",
+         See its [comparisons](docs/report/comparisons.md). On the default cluster:\n\n",
         tally(&cited)
     );
     for name in HEADLINES {

@@ -1,0 +1,129 @@
+//! The table, the summary, the headline and the plot of `everyday`.
+
+use super::{DBOS, SPREAD};
+use crate::figures::data::{Data, lowest};
+use crate::figures::view::{cell, span};
+use crate::figures::{Table, View, chart, ranged};
+use crate::plot::Panel;
+use crate::record::{Metric, Spread};
+
+const LOADS_PER_PANEL: usize = 4;
+
+/// The peer's time divided by ours.
+fn speed(data: &Data<'_>, ours: &str, peer: &str, x: f64) -> Option<Spread> {
+    data.ratio((peer, x), (ours, x))
+}
+
+fn peers<'a>(data: &Data<'a>) -> Vec<&'a str> {
+    let mut series = data.results.series();
+    series.retain(|name| !name.starts_with(DBOS));
+    series
+}
+
+/// The range of one of our series against each peer, and its worst load.
+fn sentences(data: &Data<'_>, ours: &str) -> Option<String> {
+    let mut ranges = Vec::new();
+    let mut all = Vec::new();
+    for peer in peers(data) {
+        let first = all.len();
+        for (x, label) in data.labels() {
+            all.extend(speed(data, ours, peer, x).map(|speed| (speed, label)));
+        }
+        if let Some(span) = span(all[first..].iter().map(|(speed, _)| Some(*speed))) {
+            ranges.push(format!("{span} the speed of {peer}"));
+        }
+    }
+    let worst = lowest(all.iter().map(|(speed, _)| Some(*speed)))?;
+    let (_, label) = all.iter().find(|(speed, _)| *speed == worst)?;
+    Some(format!(
+        "run at {}. The worst case is “{label}”.",
+        ranges.join(", and ")
+    ))
+}
+
+fn table(data: &Data<'_>) -> Table {
+    let mut rows = Vec::new();
+    for (x, label) in data.labels() {
+        for peer in peers(data) {
+            let Some(theirs) = data.value((peer, x)) else {
+                continue;
+            };
+            let mut row = vec![label.clone(), peer.into(), cell(Some(theirs))];
+            for ours in [DBOS, SPREAD] {
+                let speed = speed(data, ours, peer, x);
+                row.push(cell(data.value((ours, x))));
+                row.push(speed.map_or("–".into(), |speed| ranged(speed, "×")));
+            }
+            rows.push(row);
+        }
+    }
+    let head = vec![
+        "Operation",
+        "Peer",
+        "Peer, ms",
+        "DBOS, ms",
+        "Speed",
+        "Spread tables, ms",
+        "Their speed",
+    ];
+    Table { head, rows }
+}
+
+fn panels(data: &Data<'_>) -> Vec<Panel> {
+    let labels = data.labels().into_iter();
+    let names: Vec<String> = labels.map(|(_, name)| name.replace(", ", "\n")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    chart::panel(data, &names, Metric::Value, "ms per operation").split(LOADS_PER_PANEL)
+}
+
+pub fn view(data: &Data<'_>) -> View {
+    let headline = sentences(data, DBOS);
+    let headline = headline.map(|text| format!("In a new database, everyday operations {text}"));
+    let spread = sentences(data, SPREAD).map(|text| format!(" On spread tables, they {text}"));
+    let summary = headline.clone();
+    View {
+        summary: summary.map(|text| text + &spread.unwrap_or_default()),
+        headline,
+        panels: panels(data),
+        table: Some(table(data)),
+        ..View::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{ALONE, REPLICATED};
+    use super::*;
+    use crate::record::tests::{record, results};
+
+    #[test]
+    fn the_headline_has_the_default_layout_against_each_peer_and_names_the_worst_load() {
+        let runs = [
+            (DBOS, 0.0, "INSERT", 1.0),
+            (SPREAD, 0.0, "INSERT", 10.0),
+            (REPLICATED, 0.0, "INSERT", 2.0),
+            (ALONE, 0.0, "INSERT", 0.5),
+            (DBOS, 1.0, "restart", 400.0),
+            (REPLICATED, 1.0, "restart", 200.0),
+            (ALONE, 1.0, "restart", 100.0),
+        ];
+        let records = runs.map(|(series, x, label, ms)| {
+            let mut run = record(series, x, 1, ms, 1);
+            run.label = label.into();
+            run
+        });
+        let results = &results(records.into());
+        let view = view(&Data { results, cores: 2 });
+        assert_eq!(
+            view.headline.unwrap(),
+            "In a new database, everyday operations run at 0.50 to 2 × the speed of PostgreSQL \
+             with two standbys, and 0.25 to 0.50 × the speed of PostgreSQL alone. The worst case \
+             is “restart”."
+        );
+        let spread = "0.050 × the speed of PostgreSQL alone. The worst case is “INSERT”.";
+        assert!(view.summary.unwrap().ends_with(spread));
+        let rows = view.table.unwrap().rows;
+        assert_eq!(rows[0][2..], ["2", "1", "2 ×", "10", "0.20 ×"]);
+        assert_eq!(rows[3][2..], ["100", "400", "0.25 ×", "–", "–"]);
+    }
+}
