@@ -59,8 +59,11 @@ impl Database {
         pgbench::socket_url(&self.system, &self.url)
     }
 
-    fn create(&self, name: &str, _layout: Layout) -> anyhow::Result<()> {
+    fn create(&self, name: &str, layout: Layout) -> anyhow::Result<()> {
         self.run(&format!("CREATE DATABASE {name}"))?;
+        if layout == Layout::Spread {
+            self.run(&format!("ALTER DATABASE {name} SET dbos.layout = spread"))?;
+        }
         Ok(())
     }
 
