@@ -1,9 +1,11 @@
 //! An application's database on a cluster or on PostgreSQL, with one open connection.
 
 use anyhow::{Context, ensure};
+use bench::peers::NotInstalled;
 use dbos_client::{Transport, with_parameters};
 use tokio::runtime::Runtime;
 use tokio_postgres::SimpleQueryMessage;
+use tokio_postgres::error::SqlState;
 
 use crate::pgbench;
 use crate::systems::{System, Systems};
@@ -60,11 +62,25 @@ impl Database {
     }
 
     fn create(&self, name: &str, layout: Layout) -> anyhow::Result<()> {
+        if layout == Layout::Spread {
+            self.require_layouts()?;
+        }
         self.run(&format!("CREATE DATABASE {name}"))?;
         if layout == Layout::Spread {
             self.run(&format!("ALTER DATABASE {name} SET dbos.layout = spread"))?;
         }
         Ok(())
+    }
+
+    /// The binary of `--base` or `--dbos` may lack the setting. That is no failed run.
+    fn require_layouts(&self) -> anyhow::Result<()> {
+        let shown = self.client.simple_query("SHOW dbos.layout");
+        match self.runtime.block_on(shown) {
+            Err(error) if error.code() == Some(&SqlState::UNDEFINED_OBJECT) => {
+                Err(NotInstalled("this binary has no setting dbos.layout".into()).into())
+            }
+            result => Ok(result.map(drop)?),
+        }
     }
 
     /// Runs one statement, and returns the first column of its rows.

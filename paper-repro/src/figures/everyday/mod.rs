@@ -9,6 +9,7 @@ mod view;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use bench::peers::NotInstalled;
 
 use super::{BEYOND, Figure, Plan, runs};
 use crate::action::{Outcome, block_on};
@@ -96,8 +97,12 @@ impl Side {
     ) -> Point {
         let side = self.clone();
         let action = move |systems: &mut Systems| -> anyhow::Result<Outcome> {
-            // A failed run may leave half of its tables.
-            let timed = run(&side, systems).inspect_err(|_| systems.stop(&side.system))?;
+            let timed = run(&side, systems).inspect_err(|error| {
+                // A failed run may leave half of its tables.
+                if !error.is::<NotInstalled>() {
+                    systems.stop(&side.system);
+                }
+            })?;
             let version = block_on(systems.target(&side.system)?.version())??;
             let ms = timed.seconds * 1e3 / timed.operations as f64;
             Ok(runs::outcome(timed.operations, [(x, ms)], &version))
