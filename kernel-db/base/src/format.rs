@@ -50,6 +50,8 @@ pub enum Format {
     ReplacedKeys,
     /// Chunks before their transaction's prepare, and a partition's record of the attached ones.
     AttachedChunks,
+    /// A schema change that leaves out the version rows of some partitions.
+    PartialVersionRows,
 }
 
 impl Format {
@@ -73,6 +75,7 @@ impl Format {
             Self::UnfinishedKeyIndexes => 16,
             Self::ReplacedKeys => 16,
             Self::AttachedChunks => 16,
+            Self::PartialVersionRows => 16,
         }
     }
 

@@ -1,6 +1,7 @@
-//! The version row, which every group keeps and every schema change writes.
+//! The version row, which every group keeps. A schema change writes the system group's, and copies
+//! it to the partitions that it concerns.
 //!
-//! The row holds the number of the last schema change (u64). Then follow the most recent changes,
+//! The row holds the number of that schema change (u64). Then follow the most recent changes,
 //! newest first, each as a count (u8) and the keys (u64) of the objects and names that it changed.
 //! With these a partition can accept a plan that is a few versions old. The row knows no SQL: keys
 //! are opaque numbers.

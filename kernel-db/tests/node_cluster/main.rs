@@ -54,6 +54,7 @@ mod rollback;
 mod rollback_schema;
 mod routes;
 mod schema;
+mod schema_commits;
 mod scrub;
 mod searches;
 mod secure;

@@ -185,7 +185,9 @@ async fn an_index_build_has_the_tables_owner_as_its_session_user() {
         CREATE FUNCTION report(k int) RETURNS int LANGUAGE plpgsql IMMUTABLE
             AS $$ BEGIN RAISE EXCEPTION 'called by %', caller(); END $$";
     ann.batch_execute(own).await.unwrap();
-    let built = ann.batch_execute("CREATE INDEX ON own (report(k))").await;
+    let built = ann
+        .batch_execute("CREATE INDEX CONCURRENTLY ON own (report(k))")
+        .await;
     let error = built.unwrap_err();
     assert_eq!(error.as_db_error().unwrap().message(), "called by ann");
 }

@@ -1,11 +1,12 @@
 //! Builds the data directory of a one-node cluster from the stopped survivors of a lost majority.
 //!
 //! It only reads the survivors' directories. `survivor` copies and replays them, `evidence` collects
-//! their two-phase commits, `cut` chooses what to undo, `sequences` finds those that are behind,
-//! and `rewrite` writes the result. `docs/internals/recovery.md` has the reasoning.
+//! their two-phase commits, `cut` chooses what to undo, `sequences` and `ids` find the counters that
+//! are behind, and `rewrite` writes the result. `docs/internals/recovery.md` has the reasoning.
 
 mod cut;
 mod evidence;
+mod ids;
 mod rewrite;
 mod sequences;
 mod survivor;

@@ -9,6 +9,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::topology::{SYSTEM, Topology};
 use kernel_replication::partition::records;
 use kernel_replication::txn::messages::TxnId;
+use kernel_sql::schema::next_id_key;
 use kernel_sql::transaction::topology_key;
 use kernel_storage::{
     AppliedEntry, LogWrite, Op, PINS_KEY, PURGE_KEY, Section, StateSnapshot, StateStore,
@@ -18,7 +19,7 @@ use raft::eraftpb::{ConfState, Entry, HardState};
 
 use super::cut::NO_CUT;
 use super::survivor::{self, Replica, STEP_ROWS};
-use super::{Recovered, name, refusal, sequences};
+use super::{Recovered, ids, name, refusal, sequences};
 use crate::disk::datadir::{self, DataDir};
 use crate::files::io_error;
 use crate::{NodeConfig, State};
@@ -62,6 +63,7 @@ pub fn write(
     let undone = replicas.iter().map(|replica| undo(replica, cut, newest));
     let undone: Vec<usize> = undone.collect::<Result<_>>()?;
     advance_sequences(&replicas, cut, newest)?;
+    let next_id = ids::first_unused(&replicas)?;
     for (replica, undone_keys) in replicas.into_iter().zip(undone) {
         let (group, store) = (replica.group, &replica.store);
 
@@ -71,6 +73,8 @@ pub fn write(
             entry
                 .ops
                 .push(put(topology_key(), topology.to_bytes()?.into()));
+            let row = next_id.map(|id| Bytes::copy_from_slice(&id.to_be_bytes()));
+            entry.ops.extend(row.map(|row| put(next_id_key(), row)));
         }
         append(store, newest, entry)?;
         if cut != NO_CUT {

@@ -86,7 +86,7 @@ impl Checks {
             });
             // Dropped rows have no history, so the newest version counts, after the last read.
             store.read_newest();
-            Ok((row, store.schemas(&groups)?.1))
+            Ok((row, store.schema_version(&groups)?))
         })
         .await?;
         self.schema.catch_up(version, deadline).await?;

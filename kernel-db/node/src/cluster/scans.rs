@@ -82,7 +82,7 @@ impl SnapshotScans for Scans {
     /// reported. A page reports the version and a slice does not, so this reads one page of each.
     fn finish(&mut self) -> Result<()> {
         if self.has_scanned {
-            self.store.schemas(&self.remote)?;
+            self.store.schema_version(&self.remote)?;
         }
         Ok(())
     }

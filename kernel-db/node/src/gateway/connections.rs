@@ -1,6 +1,6 @@
 //! An event loop's client connections, and signals to the connections of any node.
 
-use std::cell::{RefCell, RefMut};
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::ops::RangeInclusive;
@@ -41,6 +41,8 @@ pub(super) struct Connection {
     pub explicit: RefCell<Weak<RefCell<Option<Box<OpenTxn>>>>>,
     pub locks: SessionLocks,
     pub calls: Rc<Calls>,
+    /// It has started a standing call, whose plan a leader may still hold.
+    pub has_stood: Cell<bool>,
     /// Read it through `flags`.
     running: RefCell<Vec<sync::Weak<AtomicBool>>>,
 }
@@ -148,6 +150,7 @@ impl Connections {
                 order,
                 explicit: RefCell::default(),
                 locks: SessionLocks::default(),
+                has_stood: Cell::default(),
                 running: RefCell::default(),
             })
         };

@@ -137,11 +137,14 @@ impl Gateway {
                 true => error,
                 false => schema_changed(planned, version),
             })?;
+            if version > planned && plan.uses_object_after(planned) {
+                return Err(schema_changed(planned, version));
+            }
             plans.push(plan);
             params.push(decode_values(statement.params)?);
         }
-        // The sender has routed by its own plans. They equal these if the partition finds that
-        // nothing which these depend on has changed since the sender's version.
+        // The sender has routed by its own plans. They equal these if these use no newer object, and
+        // the partition finds that nothing else which they depend on has changed.
         let mut txn = work_of(&plans, params.into_iter(), context);
         Arc::make_mut(&mut txn).schema_version = planned;
         if let Some(standing) = execute.standing {

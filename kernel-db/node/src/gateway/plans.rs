@@ -16,7 +16,7 @@ use kernel_base::error::{Error, Result};
 use kernel_host::monitor::StatementKey;
 use kernel_host::resources::statement::weighed;
 use kernel_host::resources::{lock, memory};
-use kernel_sql::catalog::{Catalog, NameScope};
+use kernel_sql::catalog::{Catalog, Key, NameScope};
 use kernel_sql::errors::result_type_changed;
 use kernel_sql::fingerprint::text_hash;
 use kernel_sql::literals::Templates;
@@ -81,6 +81,13 @@ impl CachedPlan {
         let next = lock(&self.next);
         let newest = next.as_deref().unwrap_or(self);
         self.catalog.is_same(catalog) || newest.prepared.dependencies.hold_in(catalog)
+    }
+
+    /// True if it depends on an object that was created or changed after the schema `version`.
+    pub(super) fn uses_object_after(&self, version: u64) -> bool {
+        let oids = self.prepared.dependencies.keys().filter_map(Key::oid);
+        let mut objects = oids.filter_map(|oid| self.catalog.object(oid));
+        objects.any(|object| object.meta().version > version)
     }
 
     pub(super) fn set_successor(&self, next: Arc<Self>) {

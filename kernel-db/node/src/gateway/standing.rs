@@ -116,6 +116,7 @@ pub fn stand(
         is_ending: Cell::default(),
     });
     call.route()?;
+    gateway.connection(info).has_stood.set(true);
     let count = &gateway.event_loop.loops().standing_calls;
     if count.fetch_add(1, Ordering::Relaxed) >= CALLS_MAX {
         count.fetch_sub(1, Ordering::Relaxed);

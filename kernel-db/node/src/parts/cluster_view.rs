@@ -134,9 +134,13 @@ impl SystemTables for ClusterView {
         Ok(Some(Box::new(store)))
     }
 
-    fn snapshot_at(&self, ts: u64) -> Result<Box<dyn Store + Send>> {
+    fn snapshot_at(&self, ts: u64) -> Result<(Box<dyn Store + Send>, u64)> {
         let store = self.ask(async move |parts| parts.status.unbounded_snapshot(Some(ts)).await)?;
-        Ok(Box::new(store))
+        let version = self.ask(async move |parts| {
+            let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
+            parts.schema.version_at(ts, deadline).await
+        })?;
+        Ok((Box::new(store), version))
     }
 
     fn create_branch(&self, new: NewBranch) -> Result<u64> {

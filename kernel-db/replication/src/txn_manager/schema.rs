@@ -6,7 +6,8 @@
 //!   single-partition transactions, which take no locks.
 //! * Objects and names are locked in the system group.
 //! * The lock on the system group's version row orders the commits. Each writes the next version
-//!   row to every group, so a partition's rows and its version always change together.
+//!   row there and to the partitions that it concerns, so a table's rows and its partition's version
+//!   always change together.
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -31,9 +32,11 @@ impl Explicit {
     }
 
     /// `KeyShare` excludes schema changes, `Share` also writers, and `Update` all other lockers.
+    /// `home` is the group that has all keys of the tables, unless they are spread.
     pub fn lock_tables<'a>(
         &'a self,
         tables: &'a [u32],
+        home: Option<u32>,
         lock: RowLock,
         bounds: &'a Bounds,
     ) -> LocalBoxFuture<'a, Result<()>> {
@@ -44,14 +47,16 @@ impl Explicit {
                 .config
                 .injected
                 .is(InjectedBug::TableLockedInOnePartition);
+            let groups = home.map_or_else(|| self.partition_groups(), |home| vec![home]);
             if lock.mode == LockMode::Update && !injected {
-                self.lock_everywhere(&keys, &[], lock, bounds).await?;
+                self.lock_in(&groups, &keys, &[], lock, bounds).await?;
             } else {
                 let shared = RowLock {
                     mode: LockMode::KeyShare,
                     ..lock
                 };
-                self.lock(1, keys, Vec::new(), shared, bounds).await?;
+                self.lock(groups[0], keys, Vec::new(), shared, bounds)
+                    .await?;
             }
             self.holds.note(tables, 0);
             if lock.mode == LockMode::KeyShare {
@@ -60,32 +65,50 @@ impl Explicit {
             let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
             let range = |&table: &u32| Span::range(start(table), start(table + 1));
             let ranges: Vec<Span> = tables.iter().map(range).collect();
-            self.lock_everywhere(&[], &ranges, lock, bounds).await
+            self.lock_in(&groups, &[], &ranges, lock, bounds).await
         })
     }
 
-    /// Waits for this transaction's turn to commit a schema change. Returns the current version row.
+    /// Locks the version rows of all groups, and returns the system group's.
     pub async fn lock_version(&self, bounds: &Bounds) -> Result<Option<Bytes>> {
-        let key = [schema_version_key()];
-        let row = self.lock(
-            self.system_group(),
-            key.to_vec(),
-            Vec::new(),
-            EXCLUSIVE,
-            bounds,
-        );
-        let row = row.await?.pop().flatten();
-        self.lock_everywhere(&key, &[], EXCLUSIVE, bounds).await?;
+        let row = self.lock_system_version(bounds).await?;
+        let groups = self.partition_groups();
+        self.lock_version_in(&groups, bounds).await?;
         Ok(row)
     }
 
-    /// Adds the next version row and the system group's `writes` to the commit.
+    /// Waits for this transaction's turn to commit a schema change. Returns the current version row.
+    pub async fn lock_system_version(&self, bounds: &Bounds) -> Result<Option<Bytes>> {
+        let keys = vec![schema_version_key()];
+        let row = self.lock(self.system_group(), keys, Vec::new(), EXCLUSIVE, bounds);
+        Ok(row.await?.pop().flatten())
+    }
+
+    /// Locks the version rows of some partitions. The system group's must be locked already.
+    pub async fn lock_version_in(&self, groups: &[u32], bounds: &Bounds) -> Result<()> {
+        let key = [schema_version_key()];
+        self.lock_in(groups, &key, &[], EXCLUSIVE, bounds).await
+    }
+
+    /// Adds the next version row of all groups and the system group's `writes` to the commit.
     pub fn write_schema(&mut self, version_row: &Bytes, writes: Vec<(Bytes, Option<Bytes>)>) {
-        for group in self.system_group()..=self.manager.partitions() {
+        self.write_schema_in(&self.partition_groups(), version_row, writes);
+    }
+
+    /// As `write_schema`. Of the partitions, only `groups` get the version row.
+    pub fn write_schema_in(
+        &mut self,
+        groups: &[u32],
+        version_row: &Bytes,
+        writes: Vec<(Bytes, Option<Bytes>)>,
+    ) {
+        let system = self.system_group();
+        self.write(system, schema_version_key(), Some(version_row.clone()));
+        for &group in groups.iter().filter(|group| **group != system) {
             self.write(group, schema_version_key(), Some(version_row.clone()));
         }
         for (key, value) in writes {
-            self.write(self.system_group(), key, value);
+            self.write(system, key, value);
         }
     }
 
@@ -94,15 +117,21 @@ impl Explicit {
         *self.manager.config.groups.start()
     }
 
-    async fn lock_everywhere(
+    fn partition_groups(&self) -> Vec<u32> {
+        (1..=self.manager.partitions()).collect()
+    }
+
+    async fn lock_in(
         &self,
+        groups: &[u32],
         keys: &[Bytes],
         ranges: &[Span],
         lock: RowLock,
         bounds: &Bounds,
     ) -> Result<()> {
         let one = |group| self.lock(group, keys.to_vec(), ranges.to_vec(), lock, bounds);
-        let groups = 1..=self.manager.partitions();
-        try_join_all(groups.map(one)).await.map(drop)
+        try_join_all(groups.iter().copied().map(one))
+            .await
+            .map(drop)
     }
 }

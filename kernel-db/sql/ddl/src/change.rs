@@ -374,7 +374,7 @@ impl Change<'_> {
             if let Some(object) = self.catalog.object(oid) {
                 crate::formats::check(self, object)?;
             }
-            self.lock_changed(before.object(oid), oid)?;
+            self.lock_changed(before, oid)?;
         }
         if self.keeps_definitions && before.branch.is_none() {
             return Ok(());
@@ -399,7 +399,8 @@ impl Change<'_> {
     }
 
     /// Locks a changed object, the names that it takes or frees, and the objects that it needs.
-    fn lock_changed(&mut self, old: Option<&Object>, oid: u32) -> Result<()> {
+    fn lock_changed(&mut self, before: &Catalog, oid: u32) -> Result<()> {
+        let old = before.object(oid);
         let new = self.catalog.object(oid).cloned();
         let names = |object: Option<&Object>| object.map(Object::name_keys).unwrap_or_default();
         let (old_names, new_names) = (names(old), names(new.as_ref()));
@@ -412,6 +413,12 @@ impl Change<'_> {
                 self.access
                     .want(Lock::Catalog(Key::object(used)), Mode::Use);
             }
+        }
+        // Only this connection writes to its temporary objects, so their removal waits for nobody.
+        let temporary = self.catalog.scope().temp.as_deref();
+        if new.is_none() && old.is_some_and(|old| temporary == Some(before.schema_name(old.meta())))
+        {
+            return Ok(());
         }
         if let Some(old) = old.and_then(Object::as_sequence) {
             // `nextval` waits, because a value of the old series could repeat in the new one.

@@ -74,8 +74,9 @@ pub trait SystemTables: Send + Sync {
     /// own store is the only one.
     fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>>;
 
-    /// As `snapshot`, at a commit stamp. 72000 if that is outside of the history window.
-    fn snapshot_at(&self, _ts: u64) -> Result<Box<dyn Store + Send>> {
+    /// As `snapshot`, at a commit stamp, and with the schema version of that time. 72000 if that is
+    /// outside of the history window.
+    fn snapshot_at(&self, _ts: u64) -> Result<(Box<dyn Store + Send>, u64)> {
         Err(Error::unsupported("reading the past without a node"))
     }
 

@@ -31,7 +31,7 @@ fn an_index_is_written_before_it_is_read() {
         "CREATE TABLE t (p int, id int, v int, PRIMARY KEY (p, id));
          INSERT INTO t SELECT 1, n, n % 5 FROM generate_series(1, 20) n",
     );
-    begin_index(&mut db, "CREATE INDEX i ON t (v)");
+    begin_index(&mut db, "CREATE INDEX CONCURRENTLY i ON t (v)");
     assert!(
         !db.explain("SELECT 1 FROM t WHERE v = 3")
             .contains("using i"),
@@ -56,11 +56,28 @@ fn an_index_is_written_before_it_is_read() {
 }
 
 #[test]
+fn a_lone_index_is_built_in_its_transaction_below_a_thousand_rows() {
+    let mut db = Database::with(
+        "CREATE TABLE t (id int PRIMARY KEY, v int);
+         INSERT INTO t SELECT n, n FROM generate_series(1, 999) n",
+    );
+    let stored = db.rows.rows.len();
+    begin_index(&mut db, "CREATE INDEX small ON t (v)");
+    assert!(db.catalog.unfinished_indexes().is_empty());
+    assert_eq!(db.rows.rows.len(), stored + 999);
+    db.run("INSERT INTO t VALUES (1000, 0)").unwrap();
+    begin_index(&mut db, "CREATE INDEX large ON t (v)");
+    assert_eq!(db.catalog.unfinished_indexes().len(), 1);
+}
+
+#[test]
 fn a_unique_index_over_doubles_fails_and_goes_away() {
     let mut db = Database::with(
         "CREATE TABLE t (p int, id int, v int, PRIMARY KEY (p, id)); INSERT INTO t VALUES (1, 1, 7), (1, 2, 7), (2, 1, 7)",
     );
-    let error: Error = db.run("CREATE UNIQUE INDEX u ON t (p, v)").unwrap_err();
+    let error: Error = db
+        .run("CREATE UNIQUE INDEX CONCURRENTLY u ON t (p, v)")
+        .unwrap_err();
     assert_eq!(error.sqlstate(), "23505");
     assert!(db.catalog.index("u").is_none());
     db.run("DELETE FROM t WHERE p = 1 AND id = 2; CREATE UNIQUE INDEX u ON t (p, v)")
@@ -140,23 +157,20 @@ fn the_catalogue_of_the_past_leads_to_the_rows_and_indexes_of_then() {
     let (made, first) = (db.catalog.version, db.catalog.table(None, "t").unwrap().id);
     truncate(&mut db);
     let (emptied, second) = (db.catalog.version, db.catalog.table(None, "t").unwrap().id);
-    db.run("CREATE INDEX i ON t (b)").unwrap();
+    db.run("CREATE INDEX CONCURRENTLY i ON t (b)").unwrap();
     let indexed = db.catalog.version;
-    let past = |oldest, newest| {
-        let past = db.catalog.as_of(oldest, newest);
+    let past = |version| {
+        let past = db.catalog.as_of(version);
         let table = past.catalog.table(None, "t").unwrap();
         let is_there = past.without.is_empty();
         is_there.then_some((table.id, table.indexes.len()))
     };
-    assert_eq!(past(made - 1, made - 1), None);
-    assert_eq!(past(made, made), Some((first, 0)));
-    // Rows may have been written behind a TRUNCATE that had not come to all partitions yet.
-    assert_eq!(past(made, emptied), None);
-    assert_eq!(past(emptied, emptied), Some((second, 0)));
+    assert_eq!(past(made - 1), None);
+    assert_eq!(past(made), Some((first, 0)));
+    assert_eq!(past(emptied), Some((second, 0)));
     // The index is being filled.
-    assert_eq!(past(indexed - 1, indexed - 1), Some((second, 0)));
-    assert_eq!(past(indexed - 1, indexed), Some((second, 0)));
-    assert_eq!(past(indexed, indexed), Some((second, 1)));
+    assert_eq!(past(indexed - 1), Some((second, 0)));
+    assert_eq!(past(indexed), Some((second, 1)));
 }
 
 #[test]

@@ -43,19 +43,19 @@ impl Backups {
         if let Some(restore) = catalog.unfinished_restore() {
             return Err(restore.unfinished_error());
         }
-        // The stamp is chosen after the catalogue was read, so no partition is behind that.
+        // The stamp is chosen after the catalogue was read, so it has that version or a later one.
         let ts = self.snapshots.fresh_stamp(deadline).await?;
         self.hold_history(ts).await;
+        if self.schema.version_at(ts, deadline).await? > catalog.version {
+            let message = "the schema changed at the start of the backup";
+            return Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message));
+        }
         let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
         let store = self.snapshots.open(&groups, ts, Arc::default(), deadline);
         let mut store = store.await?;
         let next_id = self.schema.reserve_ids(0, deadline).await?.end;
         let mut env = self.cluster.txn_env(None);
         let (catalogue, sequences) = on_thread(move || {
-            if store.schemas(&groups)?.1 > catalog.version {
-                let message = "the schema changed at the start of the backup";
-                return Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message));
-            }
             let exported = backup::exported(&catalog, next_id);
             let sequences = backup::sequence_records(&catalog, &exported, &mut store, &mut env)?;
             Ok((backup::encoded(&exported)?, sequences))

@@ -122,6 +122,16 @@ impl BranchJobs {
                 ),
                 None => (self.snapshots.fresh_stamp(deadline).await?, catalog.clone()),
             };
+            // The version row that `insert` checks does not show every change.
+            if base.is_none() {
+                let version = self.schema.version_at(stamp, deadline).await?;
+                if version > then.version && Instant::now() >= deadline {
+                    return Err(schema_changed(then.version, version));
+                } else if version > then.version {
+                    self.schema.refresh(deadline).await?;
+                    continue;
+                }
+            }
             let partitions = self.snapshots.partitions_in(&catalog);
             if self.snapshots.partitions_in(&then) != partitions {
                 let error = wrong_state("the cluster was repartitioned after that snapshot");

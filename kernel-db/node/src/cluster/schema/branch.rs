@@ -84,8 +84,7 @@ impl Schema {
         let trunk = self.of_branch.as_ref().map_or(self, |own| &own.trunk);
         trunk.catch_up(version, deadline).await?;
         let all = Vec::from_iter(trunk.followers.borrow().iter().filter_map(Weak::upgrade));
-        // A branch that misses this meets the version in a partition.
-        join_all(all.iter().map(|schema| schema.follow_trunk(deadline))).await;
-        Ok(())
+        let followed = join_all(all.iter().map(|schema| schema.follow_trunk(deadline))).await;
+        followed.into_iter().collect()
     }
 }

@@ -1,15 +1,19 @@
 //! The catalogue at a node, and the gateway's half of transactional DDL.
 //!
-//! DDL is a statement of an ordinary gateway transaction (`gateway/txn/open.rs`). Its commit writes the
-//! changed objects to the system group, and the next version to the version row of every group, by
-//! two-phase commit. The gateway then notifies all nodes, which fetch what has changed.
+//! DDL is a statement of an ordinary gateway transaction (`gateway/txn/open.rs`). Its commit writes
+//! the changed objects to the system group. It writes the next version to the version row there, and
+//! in the partitions that the change concerns. The gateway then notifies all nodes, which fetch what
+//! has changed (`publish.rs`).
 //!
-//! Correctness does not depend on the notification. Every statement that touches a partition meets
-//! that partition's version row, and is planned again if something that it depends on has changed.
+//! Every statement that touches a partition meets that partition's version row, and is planned again
+//! if something that it depends on has changed. Only the system group's row counts every change, so
+//! it alone tells the version of an earlier time (`past.rs`).
 
 mod branch;
 mod ids;
 mod keeper;
+mod past;
+mod publish;
 
 use std::cell::{Cell, Ref, RefCell};
 use std::ops::Range;
@@ -22,23 +26,18 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::{Branches, Cluster, MaintenanceWork, Snapshots};
-use crate::protocol::{Publish, call, maintain};
+use crate::protocol::maintain;
 use kernel_base::error::Result;
 use kernel_base::format::Format;
 use kernel_base::schema_version::version_of;
-use kernel_host::monitor::EventKind;
-use kernel_host::peers::OnLoss;
 use kernel_host::peers::placement::SYSTEM;
-use kernel_host::tasks::{join_all, spawn_local};
 use kernel_replication::txn::messages::Guard;
 use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::catalog::Catalog;
-use kernel_sql::schema::{CommitRows, Refresh, SchemaWork, encode};
+use kernel_sql::schema::{Refresh, SchemaWork, encode};
 use kernel_sql::transaction::schema_version_key;
 use kernel_storage::StateSnapshot;
 
-/// For notifying the other nodes of a new version. A node that is down finds out by itself.
-const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 /// For one step of maintenance that no client waits for.
 pub const MAINTENANCE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -172,38 +171,6 @@ impl Schema {
             version = version.max(stored_version(&store)?);
         }
         Ok(version)
-    }
-
-    /// Makes a committed change known on every node, then removes its garbage in the background.
-    /// It runs as a task of its own, so that it also ends when the client is gone.
-    pub fn publish(self: &Rc<Self>, committed: CommitRows) -> LocalBoxFuture<'_, ()> {
-        Box::pin(async move {
-            if let Some(summary) = &committed.summary {
-                self.cluster.record_event(
-                    EventKind::SchemaChange,
-                    self.cluster.config.node_id,
-                    summary,
-                );
-            }
-            let schema = Rc::clone(self);
-            let version = committed.version;
-            let known = self.catalog();
-            let after_restore = known.version < version && known.restore().is_some();
-            let task = tokio::task::spawn_local(async move {
-                let notify = |node| {
-                    let body = call::Body::Publish(Publish { version });
-                    schema.cluster.peers.call(node, body, OnLoss::Retry)
-                };
-                let others = join_all(schema.cluster.peers.nodes().into_iter().map(notify));
-                let others = tokio::time::timeout(PUBLISH_TIMEOUT, others);
-                let this_node = schema.catch_up_node(version, Instant::now() + MAINTENANCE_TIMEOUT);
-                // A node that misses this meets the version in a partition, or in its next poll.
-                let _ = tokio::join!(others, this_node);
-                spawn_local(Rc::clone(&schema).retire(committed.garbage, after_restore));
-            });
-            // The task fails only when the node stops.
-            let _ = task.await;
-        })
     }
 }
 

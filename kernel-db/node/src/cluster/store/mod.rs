@@ -193,12 +193,13 @@ impl ClusterStore {
         self.refused.without_history = Some(Arc::new(tables));
     }
 
-    /// The oldest and the newest schema version that any of `groups` had at the time that is read.
-    pub fn schemas(&mut self, groups: &[u32]) -> Result<(u64, u64)> {
-        let versions = groups.iter().map(|&g| stored_version(&mut self.only(g)));
-        let versions = versions.collect::<Result<Vec<u64>>>()?;
-        let oldest = versions.iter().copied().min().unwrap_or(0);
-        Ok((oldest, versions.into_iter().max().unwrap_or(0)))
+    /// The newest schema version that any of `groups` had at the time that is read.
+    pub fn schema_version(&mut self, groups: &[u32]) -> Result<u64> {
+        let mut newest = 0;
+        for &group in groups {
+            newest = newest.max(stored_version(&mut self.only(group))?);
+        }
+        Ok(newest)
     }
 
     /// This partition alone.

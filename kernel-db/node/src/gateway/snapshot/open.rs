@@ -33,6 +33,8 @@ pub(super) struct Snapshot {
     pub then: Option<Arc<Catalog>>,
     /// Under `dbos.as_of`, the catalogue of that time, if a statement may describe it.
     pub described: Option<Arc<Catalog>>,
+    /// The schema version of an earlier moment. None if a statement needs no earlier schema.
+    pub schema_version: Option<u64>,
 }
 
 impl Gateway {
@@ -82,6 +84,7 @@ impl Gateway {
             is_past,
             then: None,
             described: None,
+            schema_version: None,
         })
     }
 
@@ -163,6 +166,14 @@ impl Gateway {
             env.partitions = partitions;
         }
         let sources = snapshots.promised(&groups, ts, deadline).await?;
+        let planned = read.plans.iter().map(|plan| plan.catalog.version).max();
+        let schema_version = match (&then, planned) {
+            (Some(then), _) => Some(then.version),
+            (None, Some(planned)) if !groups.is_empty() => {
+                Some(self.schema.version_up_to(planned, ts, deadline).await?)
+            }
+            (None, _) => None,
+        };
         let mut store = self
             .cluster
             .store_for_reads(ts, sources, Arc::clone(&read.cancel));
@@ -182,6 +193,7 @@ impl Gateway {
             is_past: true,
             then,
             described: None,
+            schema_version,
         })
     }
 }
@@ -197,18 +209,16 @@ impl Snapshot {
     /// If the schema was another at this moment: the statement planned for it, and until when its
     /// rows can be read, in microseconds since the epoch.
     pub fn go_back(&mut self, plan: &CachedPlan) -> Result<Option<(Prepared, i64)>> {
-        let (oldest, newest) = match self.then.as_ref().or(self.described.as_ref()) {
-            Some(then) => (then.version, then.version),
-            None => self.store.schemas(&self.groups)?,
-        };
-        if oldest >= plan.catalog.version {
+        let described = self.described.as_ref().map(|earlier| earlier.version);
+        let version = self.schema_version.or(described);
+        let Some(version) = version.filter(|version| *version < plan.catalog.version) else {
             return Ok(None);
-        }
+        };
         let mut past = match &self.then {
             Some(then) => plan.catalog.at_snapshot(then),
-            None => plan.catalog.as_of(oldest, newest),
+            None => plan.catalog.as_of(version),
         };
-        past.catalog.set_rights_version(oldest);
+        past.catalog.set_rights_version(version);
         if let Some(earlier) = &self.described {
             past.catalog.describe(earlier)?;
         }

@@ -101,14 +101,14 @@ impl Reader {
     fn finish(&mut self, outcomes: Result<Vec<Outcome>>) -> Result<Ran> {
         // Dropped rows have no history, so the newest version counts, after the last read.
         self.snapshot.store.read_newest();
-        let (_, schema_version) = self.snapshot.store.schemas(&self.snapshot.groups)?;
+        let schema_version = self.snapshot.store.schema_version(&self.snapshot.groups)?;
         Ok(Ran {
             outcomes,
             schema_version,
         })
     }
 
-    fn is_short(&mut self) -> bool {
+    fn is_short(&self) -> bool {
         let [plan] = &self.job.read.plans[..] else {
             return false;
         };
@@ -149,16 +149,14 @@ impl ReadJob {
 
 impl Snapshot {
     /// True if the plan looks up one row, in a table whose definition has not changed since.
-    fn has_row_as_planned(&mut self, plan: &CachedPlan) -> bool {
+    fn has_row_as_planned(&self, plan: &CachedPlan) -> bool {
         let Some(table) = plan.prepared.plan.point_table() else {
             return false;
         };
         if let Some(then) = &self.then {
             return is_read_as_planned(then, plan, table);
         }
-        // The run on a thread reports an error of this lookup.
-        let versions = self.store.briefly(|store| store.schemas(&self.groups));
-        versions.is_ok_and(|(oldest, _)| oldest >= plan.catalog.version)
+        self.schema_version >= Some(plan.catalog.version)
     }
 }
 

@@ -5,7 +5,7 @@
 //! that changes anything that the run looked up, the run is undone and repeated.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -19,6 +19,7 @@ use super::branch_ddl;
 use super::session_locks::SessionCalls;
 use super::statement::{Report, Statement};
 use crate::gateway::SystemView;
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
@@ -37,6 +38,7 @@ use kernel_sql::exec::{StatementResult, TxnState};
 use kernel_sql::run::Progress;
 use kernel_sql::schema::{
     Lock, Mode, SchemaAccess, Uncommitted, catalog_lock_key, commit_in_branch, commit_rows,
+    concerned_slots,
 };
 use kernel_sql::stream::RowStream;
 
@@ -252,7 +254,7 @@ impl OpenTxn {
         }
         for (&mode, ids) in tables.iter().rev() {
             let lock = RowLock { mode, wait };
-            self.txn.lock_tables(ids, lock, bounds).await?;
+            self.txn.lock_tables(ids, None, lock, bounds).await?;
         }
         if !sequences.is_empty() {
             let (group, mode) = (u32::from(SEQUENCE_SLOT) + 1, LockMode::Update);
@@ -549,11 +551,13 @@ impl Gateway {
             branch_ddl::hold(own.branch, &open.txn, &patient).await?;
         }
         let rights_at_us = self.start_of_rights(&schema, bounds).await?;
-        let version_row = open.txn.lock_version(&patient).await?;
+        let version_row = open.txn.lock_system_version(&patient).await?;
         // A repartitioning may have committed since the last statement, unknown to this gateway.
         let version = version_of(version_row.as_deref());
         self.schema.catch_up(version, bounds.end().into()).await?;
         open.follow_layout(self.placement.partitions())?;
+        let groups = self.concerned_groups(&schema, &open.env);
+        open.txn.lock_version_in(&groups, &patient).await?;
         schema.start_rights(rights_at_us.map(|at_us| Start {
             version: version + 1,
             at_us,
@@ -571,12 +575,32 @@ impl Gateway {
             }
         };
         let writes = std::mem::take(&mut rows.writes);
-        open.txn.write_schema(&rows.version_row, writes);
+        open.txn.write_schema_in(&groups, &rows.version_row, writes);
+        let is_partial = groups.len() < open.env.partitions as usize;
         let ended = open.txn.commit_locked(record, bounds).await?;
-        if matches!(ended, Ended::Committed(_)) {
-            self.schema.publish(rows).await;
+        match ended {
+            Ended::Committed(_) if is_partial => self.schema.publish_partial(rows).await?,
+            Ended::Committed(_) => self.schema.publish(rows).await,
+            Ended::Repeated(_) => {}
         }
         Ok(ended)
+    }
+
+    /// The partitions that get the change's version row. The system group's must be locked.
+    fn concerned_groups(&self, change: &Uncommitted, env: &TxnEnv) -> Vec<u32> {
+        // A standing call runs at a leader, so it learns of a change only from a version row.
+        let is_private = |context: &&Context| {
+            let connection = self.connections.get(context.pid);
+            connection.is_some_and(|connection| !connection.has_stood.get())
+        };
+        let context = env.context.as_deref().filter(is_private);
+        let private_schema = context.map(|context| context.temp_schema.as_str());
+        let slots = concerned_slots(change, &self.schema.catalog(), private_schema);
+        let Some(slots) = slots.filter(|_| self.schema.may_leave_out_partitions()) else {
+            return self.placement.partition_groups().collect();
+        };
+        let groups = slots.into_iter().map(|slot| self.placement.group_of(slot));
+        BTreeSet::from_iter(groups).into_iter().collect()
     }
 }
 

@@ -57,7 +57,55 @@ pub(super) fn comment(
     };
     *slot = text;
     change.catalog.put(object);
+    change.spares_writers = change.catalog.branch.is_none();
     Ok(())
+}
+
+/// True if the two definitions differ, and only in comments.
+pub(crate) fn differ_in_comments(old: &Object, new: &Object) -> bool {
+    let (mut old, mut new) = (old.clone(), new.clone());
+    new.meta_mut().version = old.meta().version;
+    take_comments(&mut old) != take_comments(&mut new)
+        && matches!((old.to_bytes(), new.to_bytes()), (Ok(old), Ok(new)) if old == new)
+}
+
+/// Removes the comments of the object and of all its parts.
+fn take_comments(object: &mut Object) -> Vec<Option<String>> {
+    let mut taken = vec![object.meta_mut().comment.take()];
+    match object {
+        Object::Table(table) => {
+            let table = Arc::make_mut(table);
+            taken.push(table.primary_key_comment.take());
+            taken.push(table.primary_index_comment.take());
+            taken.extend(table.columns.iter_mut().map(|column| column.comment.take()));
+            taken.extend(table.checks.iter_mut().map(|check| check.comment.take()));
+            taken.extend(table.foreign_keys.iter_mut().map(|key| key.comment.take()));
+            taken.extend(
+                table
+                    .triggers
+                    .iter_mut()
+                    .map(|trigger| trigger.comment.take()),
+            );
+            for index in &mut table.indexes {
+                taken.extend([index.comment.take(), index.constraint_comment.take()]);
+            }
+        }
+        Object::View(view) => {
+            let view = Arc::make_mut(view);
+            taken.extend(view.columns.iter_mut().map(|column| column.comment.take()));
+            taken.extend(
+                view.triggers
+                    .iter_mut()
+                    .map(|trigger| trigger.comment.take()),
+            );
+        }
+        Object::Composite(def) => {
+            let fields = Arc::make_mut(def).fields.iter_mut().flatten();
+            taken.extend(fields.map(|field| field.comment.take()));
+        }
+        _ => {}
+    }
+    taken
 }
 
 fn of_index<'a>(table: &'a mut Table, name: &str) -> Slot<'a> {

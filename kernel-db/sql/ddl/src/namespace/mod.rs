@@ -12,6 +12,7 @@ mod temporary;
 mod view;
 
 pub(crate) use alter::{alter_object, checked_clause, move_object, rename_object, stored};
+pub(crate) use comment::differ_in_comments;
 pub(crate) use drop::{drop_views_grouping_by_key, drop_views_on, remove_objects, remove_schemas};
 pub(crate) use follow::{column_pairs, follow_changes};
 pub(crate) use target::{describe, find_overload, find_target, is_missing, kind_of};

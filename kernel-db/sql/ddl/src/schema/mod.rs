@@ -1,6 +1,7 @@
 //! The catalogue in the system group: the rows that a schema change commits, how nodes fetch them,
 //! and the changes that a rollback or a repartitioning makes.
 
+mod concerned;
 mod copied;
 mod fetch;
 mod repartition;
@@ -14,6 +15,7 @@ pub use crate::backfill_end::end_backfill;
 pub use crate::branch::commit_in_branch;
 pub use crate::buffer::RowChange;
 pub use crate::erase_snapshot::{Erased, erase_in_snapshot};
+pub use concerned::concerned_slots;
 pub use copied::{copied_catalog, is_catalog_key};
 pub use fetch::Refresh;
 pub use kernel_sql_engine::exec::keys::counter_key;
@@ -23,4 +25,4 @@ pub use rollback::{LastSeen, Neighbours, RollbackChoice, RollbackRows, WayBack, 
 pub use rows::{CommitRows, Garbage, catalog_lock_key, catalog_lock_range, commit_rows};
 pub(crate) use rows::{object_key, stamped};
 pub(crate) use work::restored_key;
-pub use work::{GARBAGE_MAX, SchemaWork, decode, encode, stored_version};
+pub use work::{GARBAGE_MAX, ID_MAX, SchemaWork, decode, encode, next_id_key, stored_version};

@@ -107,7 +107,7 @@ impl Garbage {
 #[derive(Debug)]
 pub struct CommitRows {
     pub version: u64,
-    /// For the system group and every partition.
+    /// For the system group and the partitions that the change concerns.
     pub version_row: Bytes,
     /// For the system group. None deletes the row.
     pub writes: Vec<(Bytes, Option<Bytes>)>,

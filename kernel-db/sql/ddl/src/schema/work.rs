@@ -21,7 +21,7 @@ pub const GARBAGE_MAX: usize = 256;
 /// Rows that one transaction deletes from garbage that a snapshot sees.
 const EMPTIED_AT_ONCE: usize = 128;
 /// The oids that clients see are derived from ids, and have 32 bits.
-const ID_MAX: u32 = 1 << 29;
+pub const ID_MAX: u32 = 1 << 29;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum SchemaWork {
@@ -160,7 +160,8 @@ pub(super) fn rows_between(
     Ok(rows)
 }
 
-pub(super) fn next_id_key() -> Bytes {
+/// The system group's row with the first id that no node has reserved.
+pub fn next_id_key() -> Bytes {
     meta_key(b"next id")
 }
 

@@ -3,7 +3,7 @@
 use sqlparser::ast;
 
 use super::naming::{may_create, relation_name};
-use super::storage::{build_index, set_options, take_index_id};
+use super::storage::{build_index, has_at_least, set_options, take_index_id};
 use super::texts::{immutable, require_boolean, stored_text};
 use super::{Target, complete, owned_table};
 use crate::Change;
@@ -20,6 +20,8 @@ use kernel_sql_types::errors::no_column;
 
 /// Columns of one index.
 const COLUMNS_MAX: usize = 32;
+/// A smaller table is indexed in less time than the second commit of an online build takes.
+const ONLINE_ROWS_MIN: usize = 1000;
 
 pub(super) fn check_key_count(count: usize) -> Result<()> {
     if count <= COLUMNS_MAX {
@@ -119,8 +121,16 @@ pub(super) fn create_index(change: &mut Change<'_>, create: &CreateIndex) -> Res
         return Ok(());
     }
     let target = Target::existing(table.meta.oid);
-    add_index(change, target, index, change.is_alone())?;
+    let online = change.is_alone() && (create.concurrently || is_worth_online(change, &table)?);
+    add_index(change, target, index, online)?;
     complete(change, target)
+}
+
+/// Both kinds of build begin with the table's lock. It comes before the count, because the table
+/// may grow while the statement waits for it.
+fn is_worth_online(change: &mut Change<'_>, table: &Table) -> Result<bool> {
+    change.lock_table(table)?;
+    has_at_least(change, table, ONLINE_ROWS_MIN)
 }
 
 /// The index without its name.

@@ -6,12 +6,13 @@
 
 use super::Target;
 use super::constraints::add_constraint;
+use super::storage::has_at_least;
 use crate::Change;
 use kernel_base::error::Result;
 use kernel_base::format::Format;
-use kernel_base::transaction::{Property, Scan, StoreMode};
+use kernel_base::transaction::Property;
 use kernel_sql_engine::catalog::{Actor, BOOTSTRAP_ROLE, CaptureLevel, Index, IndexState, Table};
-use kernel_sql_engine::exec::{self, keys};
+use kernel_sql_engine::exec;
 use kernel_sql_engine::plan::{Link, Side};
 use kernel_sql_engine::schema::KeyIndexBuild;
 use kernel_sql_syntax::ddl::tables::{ConstraintKind, ConstraintSpec};
@@ -75,15 +76,7 @@ fn add_key_index(
 }
 
 fn is_large(change: &mut Change<'_>, table: &Table) -> Result<bool> {
-    let (from, to) = keys::range_of(table.id, Some(0));
-    change.with_executor(|ctx| {
-        let mut rows = Vec::new();
-        ctx.store.set(StoreMode::AcceptHeads(true));
-        let scan = Scan::forward(&from, &to, LARGE_ROWS, None);
-        let scanned = ctx.store.scan(scan, &mut rows);
-        ctx.store.set(StoreMode::AcceptHeads(false));
-        scanned.map(|()| rows.len() == LARGE_ROWS)
-    })
+    has_at_least(change, table, LARGE_ROWS)
 }
 
 /// True if the child is large, and a query can scan both tables in bulk without recording reads.

@@ -8,9 +8,10 @@ use super::personal::is_personal_option;
 use super::{Target, column_of};
 use crate::Change;
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Scan, StoreMode};
 use kernel_sql_engine::bind;
 use kernel_sql_engine::catalog::{Index, IndexMethod, IndexState, Table};
-use kernel_sql_engine::exec::{ExecCtx, rebuild};
+use kernel_sql_engine::exec::{ExecCtx, keys, rebuild};
 use kernel_sql_engine::plan::{Expr, RowRules};
 use kernel_sql_types::quote::identifier_list;
 
@@ -95,6 +96,19 @@ pub(crate) fn validate_rows(
         .retain(|(name, _)| Some(name.as_str()) == check);
     change.lock_table(&rules.table)?;
     as_owner(change, &rules, |ctx| rebuild::validate_rows(&rules, ctx))
+}
+
+/// True if the table has `count` rows or more.
+pub(super) fn has_at_least(change: &mut Change<'_>, table: &Table, count: usize) -> Result<bool> {
+    let (from, to) = keys::range_of(table.id, Some(0));
+    change.with_executor(|ctx| {
+        let mut rows = Vec::new();
+        ctx.store.set(StoreMode::AcceptHeads(true));
+        let scan = Scan::forward(&from, &to, count, None);
+        let scanned = ctx.store.scan(scan, &mut rows);
+        ctx.store.set(StoreMode::AcceptHeads(false));
+        scanned.map(|()| rows.len() == count)
+    })
 }
 
 /// Writes the entries of an index that the table's definition already lists.

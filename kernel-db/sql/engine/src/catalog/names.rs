@@ -109,6 +109,12 @@ impl Object {
 }
 
 impl super::Catalog {
+    /// The oids of the objects that have a relation, index, type or function `name` in a schema.
+    pub fn holders_of(&self, schema: u32, name: &str) -> impl Iterator<Item = u32> {
+        let spaces = [Space::Relation, Space::Index, Space::Type, Space::Function].into_iter();
+        spaces.flat_map(move |space| self.names.named(space, schema, name))
+    }
+
     /// The other objects that have one of the object's names, or a function's signature.
     pub fn namesakes(&self, object: &Object) -> Vec<&Object> {
         let mut found = Vec::new();

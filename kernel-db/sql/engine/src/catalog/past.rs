@@ -103,12 +103,12 @@ impl Table {
 }
 
 impl Catalog {
-    /// For plans of reads at a time when partitions had schema versions from `oldest` to `newest`: today's tables where their
+    /// For plans of reads at a time when the schema had this version: today's tables where their
     /// rows were then, without the indexes that could not be read yet.
-    pub fn as_of(&self, oldest: u64, newest: u64) -> Past {
+    pub fn as_of(&self, version: u64) -> Past {
         let mut catalog = self.clone();
         let (mut without, mut moved, mut until_us) = (BTreeSet::new(), BTreeMap::new(), i64::MAX);
-        let was_there = |since: Option<u64>| since.is_some_and(|since| since <= oldest);
+        let was_there = |since: Option<u64>| since.is_some_and(|since| since <= version);
         for table in self.all_tables() {
             let mut table = Table::clone(table);
             table
@@ -118,8 +118,7 @@ impl Catalog {
                 catalog.install(table.into());
                 continue;
             }
-            // If some partition had emptied the table already, new rows may have been there.
-            let then = |emptied: &&Emptied| was_there(emptied.since) && emptied.until > newest;
+            let then = |emptied: &&Emptied| was_there(emptied.since) && emptied.until > version;
             match table.emptied.iter().find(then).copied() {
                 Some(emptied) => {
                     moved.insert(emptied.id, Some(table.id));

@@ -14,8 +14,7 @@ use super::single::{name_of, scoped_for};
 use crate::provenance::snapshot;
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::journal::damaged;
-use kernel_base::schema_version::version_of;
-use kernel_base::transaction::{Slot, Store, TxnEnv, Wait};
+use kernel_base::transaction::{Store, TxnEnv, Wait};
 use kernel_sql_engine::catalog::{Catalog, FunctionDef, Object, Table};
 use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::entries::Entry;
@@ -25,7 +24,6 @@ use kernel_sql_engine::plan::{Plan, RowRules};
 use kernel_sql_engine::prepare::{self, Kind, ParamScope, Prepared, SessionCommand};
 use kernel_sql_engine::provenance::{Decoder, Event, EventKind, Origin, Shape};
 use kernel_sql_engine::schema::SchemaAccess;
-use kernel_sql_engine::transaction::schema_version_key;
 use kernel_sql_types::errors::no_function;
 use kernel_sql_types::quote::qualified;
 use kernel_sql_types::{Value, codec};
@@ -73,17 +71,11 @@ pub(super) fn replay(
 /// The snapshot just before `start`, and today's catalogue as it can read that snapshot.
 fn base(start: i64, ctx: &ExecCtx<'_>) -> Result<(Base, Arc<Catalog>)> {
     let present = snapshot(ctx)?;
-    let mut past =
+    let (past, version) =
         cluster(ctx)?.snapshot_at(u64::try_from(start).unwrap_or(0).saturating_sub(1))?;
-    let (mut oldest, mut newest) = (u64::MAX, 0);
-    for partition in 0..ctx.env.partitions {
-        let row = past.get(&schema_version_key(), Some(partition as Slot))?;
-        let version = version_of(row.as_deref());
-        (oldest, newest) = (oldest.min(version), newest.max(version));
-    }
     let (mut catalog, mut missing) = (ctx.acting_catalog(), BTreeSet::new());
-    if oldest < catalog.version {
-        let then = catalog.as_of(oldest, newest);
+    if version < catalog.version {
+        let then = catalog.as_of(version);
         (catalog, missing) = (Arc::new(then.catalog), then.without);
     }
     let base = Base {

@@ -140,9 +140,9 @@ impl Reader<'_, '_> {
     }
 
     fn create_index(&mut self, unique: bool) -> Read<CreateIndex> {
-        self.take("concurrently");
         let mut create = CreateIndex {
             unique,
+            concurrently: self.take("concurrently"),
             if_not_exists: self.take("if not exists"),
             ..CreateIndex::default()
         };

@@ -171,6 +171,7 @@ pub struct ForeignKeySpec {
 
 #[derive(Debug, Default)]
 pub struct CreateIndex {
+    pub concurrently: bool,
     pub name: Option<String>,
     pub if_not_exists: bool,
     pub table: Name,
