@@ -194,6 +194,20 @@ async fn a_change_in_the_home_waits_for_writers_and_a_comment_does_not() {
         assert_eq!(state(&changer, change).await, "55P03", "{change}");
     }
     query(&writer, "COMMIT").await;
+
+    // Each of these statements also locks a row of a spread table, mostly in another partition.
+    let spread = "CREATE TABLE wide (k int PRIMARY KEY) WITH (dbos.layout = spread);
+                  CREATE TABLE keyless (k int)";
+    query(&changer, spread).await;
+    for k in 0..8 {
+        let both = format!(
+            "BEGIN; WITH w AS (INSERT INTO wide VALUES ({k}) RETURNING k)
+             INSERT INTO keyless SELECT k FROM w"
+        );
+        query(&writer, &both).await;
+        assert_eq!(state(&changer, "TRUNCATE keyless").await, "55P03");
+        query(&writer, "COMMIT").await;
+    }
     query(&writer, "BEGIN; LOCK TABLE t IN ACCESS SHARE MODE").await;
     assert_eq!(state(&changer, "DROP TABLE t").await, "55P03");
 }

@@ -273,7 +273,7 @@ impl TxnManager {
         self.still_locked(holds).await.map_err(|_| holds.lose())
     }
 
-    /// Takes the shared table locks that the transaction lacks, in `group`.
+    /// Takes the shared table locks that the transaction lacks: in their homes, or else in `group`.
     pub(super) async fn lock_tables(
         self: &Rc<Self>,
         holds: &Holds,
@@ -282,15 +282,16 @@ impl TxnManager {
         bounds: &Bounds,
     ) -> Result<()> {
         let tables = holds.unlocked_tables(tables);
-        if tables.is_empty() {
-            return Ok(());
+        for (home, tables) in self.by_home(&tables) {
+            let request = Lock {
+                txn: holds.id,
+                tables,
+                ..Lock::default()
+            };
+            self.lock(holds, home.unwrap_or(group), request, bounds)
+                .await?;
         }
-        let request = Lock {
-            txn: holds.id,
-            tables,
-            ..Lock::default()
-        };
-        self.lock(holds, group, request, bounds).await.map(drop)
+        Ok(())
     }
 
     /// Locks the tables that were written without any lock on their rows.

@@ -76,6 +76,7 @@ use futures::future::LocalBoxFuture;
 use crate::txn::messages::{Answer, TxnId, Work};
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::injected_bugs::Injection;
+use kernel_base::transaction::Slot;
 
 /// The settings of a gateway's transactions.
 #[derive(Clone, Debug)]
@@ -104,12 +105,16 @@ pub struct Limits {
     pub locks: usize,
 }
 
+/// Gives the slot that has all keys of a storage id. None if they are spread.
+type HomeOf = Box<dyn Fn(u32) -> Option<Slot>>;
+
 /// Runs the transactions of one gateway.
 pub struct TxnManager {
     env: Rc<dyn Env>,
     config: Config,
     /// `config.partitions`, until the cluster is repartitioned.
     partitions: Cell<u32>,
+    home_of: RefCell<HomeOf>,
     registry: Rc<holds::Registry>,
     detector: deadlock::Detector,
     /// Transactions that all participants have resolved, by coordinator.
@@ -130,6 +135,7 @@ impl TxnManager {
         let manager = Rc::new(Self {
             env,
             partitions: Cell::new(config.partitions),
+            home_of: RefCell::new(Box::new(|_| None)),
             config,
             registry,
             detector: deadlock::Detector::default(),
@@ -143,6 +149,22 @@ impl TxnManager {
     /// Routes by this number from now on. The caller must repeat or abort what began before.
     pub fn set_partitions(&self, partitions: u32) {
         self.partitions.set(partitions);
+    }
+
+    /// The lock of a table with a home exists only there. A storage id must keep its home.
+    pub fn set_homes(&self, home_of: HomeOf) {
+        self.home_of.replace(home_of);
+    }
+
+    /// Sorts tables by the group of their home. The spread ones come first.
+    fn by_home(&self, tables: &[u32]) -> BTreeMap<Option<u32>, Vec<u32>> {
+        let home_of = self.home_of.borrow();
+        let mut sorted: BTreeMap<_, Vec<u32>> = BTreeMap::new();
+        for &table in tables {
+            let group = home_of(table).map(|slot| u32::from(slot) % self.partitions() + 1);
+            sorted.entry(group).or_default().push(table);
+        }
+        sorted
     }
 
     pub fn config(&self) -> &Config {

@@ -3,7 +3,8 @@
 //! * A table lock is a distributed reader-writer lock. A writer of rows shares the table's lock key
 //!   in one partition. A schema change takes that key in all partitions, and only then the table's
 //!   key range. So a writer that has begun can finish, and later ones queue. The range lock stops
-//!   single-partition transactions, which take no locks.
+//!   single-partition transactions, which take no locks. For a table with a home, both sides use
+//!   only that partition.
 //! * Objects and names are locked in the system group.
 //! * The lock on the system group's version row orders the commits. Each writes the next version
 //!   row there and to the partitions that it concerns, so a table's rows and its partition's version
@@ -32,41 +33,53 @@ impl Explicit {
     }
 
     /// `KeyShare` excludes schema changes, `Share` also writers, and `Update` all other lockers.
-    /// `home` is the group that has all keys of the tables, unless they are spread.
     pub fn lock_tables<'a>(
         &'a self,
         tables: &'a [u32],
-        home: Option<u32>,
         lock: RowLock,
         bounds: &'a Bounds,
     ) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let keys: Vec<Bytes> = tables.iter().map(|table| table_lock_key(*table)).collect();
-            let injected = self
-                .manager
-                .config
-                .injected
-                .is(InjectedBug::TableLockedInOnePartition);
-            let groups = home.map_or_else(|| self.partition_groups(), |home| vec![home]);
-            if lock.mode == LockMode::Update && !injected {
-                self.lock_in(&groups, &keys, &[], lock, bounds).await?;
-            } else {
-                let shared = RowLock {
-                    mode: LockMode::KeyShare,
-                    ..lock
-                };
-                self.lock(groups[0], keys, Vec::new(), shared, bounds)
-                    .await?;
+            for (home, tables) in self.manager.by_home(tables) {
+                let groups = home.map_or_else(|| self.partition_groups(), |home| vec![home]);
+                self.lock_tables_in(&groups, &tables, lock, bounds).await?;
             }
-            self.holds.note(tables, 0);
-            if lock.mode == LockMode::KeyShare {
-                return Ok(());
-            }
-            let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
-            let range = |&table: &u32| Span::range(start(table), start(table + 1));
-            let ranges: Vec<Span> = tables.iter().map(range).collect();
-            self.lock_in(&groups, &[], &ranges, lock, bounds).await
+            Ok(())
         })
+    }
+
+    /// `groups` have all keys of the tables.
+    async fn lock_tables_in(
+        &self,
+        groups: &[u32],
+        tables: &[u32],
+        lock: RowLock,
+        bounds: &Bounds,
+    ) -> Result<()> {
+        let keys: Vec<Bytes> = tables.iter().map(|table| table_lock_key(*table)).collect();
+        let injected = self
+            .manager
+            .config
+            .injected
+            .is(InjectedBug::TableLockedInOnePartition);
+        if lock.mode == LockMode::Update && !injected {
+            self.lock_in(groups, &keys, &[], lock, bounds).await?;
+        } else {
+            let shared = RowLock {
+                mode: LockMode::KeyShare,
+                ..lock
+            };
+            self.lock(groups[0], keys, Vec::new(), shared, bounds)
+                .await?;
+        }
+        self.holds.note(tables, 0);
+        if lock.mode == LockMode::KeyShare {
+            return Ok(());
+        }
+        let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
+        let range = |&table: &u32| Span::range(start(table), start(table + 1));
+        let ranges: Vec<Span> = tables.iter().map(range).collect();
+        self.lock_in(groups, &[], &ranges, lock, bounds).await
     }
 
     /// Locks the version rows of all groups, and returns the system group's.

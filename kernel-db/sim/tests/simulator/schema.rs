@@ -118,8 +118,7 @@ pub async fn run(
         wait: WaitPolicy::Wait,
     };
     txn.lock_names(vec![key((0, 0))], exclusive, bounds).await?;
-    txn.lock_tables(&[VERSIONED], None, exclusive, bounds)
-        .await?;
+    txn.lock_tables(&[VERSIONED], exclusive, bounds).await?;
     txn.owned_mut().locked.insert(VERSIONED, 1);
     let version = txn.schema_version().max(FIRST_VERSION);
     let rewritten = txn.run(statement(None, version), Isolation::ReadCommitted);

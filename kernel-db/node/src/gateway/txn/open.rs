@@ -254,7 +254,7 @@ impl OpenTxn {
         }
         for (&mode, ids) in tables.iter().rev() {
             let lock = RowLock { mode, wait };
-            self.txn.lock_tables(ids, None, lock, bounds).await?;
+            self.txn.lock_tables(ids, lock, bounds).await?;
         }
         if !sequences.is_empty() {
             let (group, mode) = (u32::from(SEQUENCE_SLOT) + 1, LockMode::Update);
