@@ -13,6 +13,7 @@ use super::long_plans::Charge;
 use super::submit::Txn;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
 use kernel_host::monitor::StatementKey;
 use kernel_host::resources::statement::weighed;
 use kernel_host::resources::{lock, memory};
@@ -88,6 +89,12 @@ impl CachedPlan {
         let oids = self.prepared.dependencies.keys().filter_map(Key::oid);
         let mut objects = oids.filter_map(|oid| self.catalog.object(oid));
         objects.any(|object| object.meta().version > version)
+    }
+
+    /// The homes of the tables that it depends on.
+    pub(super) fn homes(&self) -> impl Iterator<Item = Slot> {
+        let oids = self.prepared.dependencies.keys().filter_map(Key::oid);
+        oids.filter_map(|oid| self.catalog.table_by_oid(oid)?.home)
     }
 
     pub(super) fn set_successor(&self, next: Arc<Self>) {

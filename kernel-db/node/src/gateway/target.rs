@@ -79,7 +79,13 @@ impl Gateway {
         groups.sort_unstable();
         groups.dedup();
         if writes && (groups.len() > 1 || system) {
-            return Ok(Target::Several(self.home_of(params.next(), session)));
+            // I11: a change of a table with a home may give the request another route. Only that
+            // home learns of the change, and can refuse the earlier attempt.
+            let home = session.and_then(|_| plans.iter().find_map(|plan| plan.homes().next()));
+            return Ok(Target::Several(match home {
+                Some(slot) => self.placement.group_of(slot),
+                None => self.home_of(params.next(), session),
+            }));
         }
         Ok(match groups.len() {
             // The past of one partition is read like that of several: at the gateway, from its

@@ -133,7 +133,10 @@ impl Schema {
                     self.cluster.placement.set_partitions(layout.partitions);
                     self.txns.set_partitions(layout.partitions);
                 }
-                *self.catalog.borrow_mut() = Arc::new(catalog);
+                let catalog = Arc::new(catalog);
+                *self.catalog.borrow_mut() = Arc::clone(&catalog);
+                self.txns
+                    .set_homes(Box::new(move |id| catalog.table_by_id(id)?.home));
                 self.since.set(Instant::now());
             }
             Ok(())

@@ -140,6 +140,7 @@ impl ReadJob {
             stream: stream.map(|rows| Stream {
                 rows,
                 planned: None,
+                homes: Vec::new(),
             }),
             ..Run::new(store, env, &self.catalog)
         };

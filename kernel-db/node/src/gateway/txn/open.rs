@@ -23,7 +23,7 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
-use kernel_base::transaction::{RowLock, TxnEnv};
+use kernel_base::transaction::{RowLock, Slot, TxnEnv};
 use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::two_phase::Ended;
 use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded, Task};
@@ -365,6 +365,7 @@ impl Gateway {
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
                 group: self.only_group(&plan, &scope),
                 stream: request.stream_of(&plan),
+                stream_homes: self.stream_homes(request, &plan, &scope),
                 fetch: request.fetch.clone(),
             },
         };
@@ -394,6 +395,15 @@ impl Gateway {
         }
         request.calls.borrow_mut().finish(progress.answers);
         Ok(Some(outcome))
+    }
+
+    /// See [`kernel_sql::exec::Stream::homes`].
+    fn stream_homes(&self, request: &Request, plan: &CachedPlan, scope: &[u32]) -> Vec<Slot> {
+        if request.stream.is_none() || scope.len() == 1 {
+            return Vec::new();
+        }
+        let is_read = |home: &Slot| scope.contains(&self.placement.group_of(*home));
+        Vec::from_iter(BTreeSet::from_iter(plan.homes().filter(is_read)))
     }
 
     /// The one group of `scope`, if the plan is short and reads or writes only tables there.

@@ -18,7 +18,7 @@ use crate::protocol::{self as peer, decode_values, encode_values};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::overlay_record::OverlayRecord;
-use kernel_base::transaction::{Budget, Store, TxnEnv};
+use kernel_base::transaction::{Budget, Slot, Store, TxnEnv};
 use kernel_host::resources::statement::charged;
 use kernel_replication::partition::Task;
 use kernel_replication::txn_manager::{Body, Received, declined, gone};
@@ -51,6 +51,8 @@ pub(super) struct Statement {
     /// The group whose leader may run it.
     pub group: Option<u32>,
     pub stream: Option<Arc<dyn RowStream>>,
+    /// As [`Stream::homes`].
+    pub stream_homes: Vec<Slot>,
     pub fetch: Option<Fetch>,
 }
 
@@ -65,7 +67,11 @@ impl Statement {
         let run = Run {
             partition: Some(self.partition),
             system: Some(&*self.system),
-            stream: self.stream.clone().map(|rows| Stream { rows, planned }),
+            stream: self.stream.clone().map(|rows| Stream {
+                rows,
+                planned,
+                homes: self.stream_homes.clone(),
+            }),
             schema_access: access.as_mut(),
             ..Run::new(store, &mut env, &self.plan.catalog)
         };
@@ -258,6 +264,7 @@ impl Gateway {
             dynamic: None,
             group: None,
             stream: None,
+            stream_homes: Vec::new(),
             fetch: None,
         })
     }

@@ -21,7 +21,9 @@ use crate::namespace::differ_in_comments;
 use kernel_base::schema_version::FIRST_VERSION;
 use kernel_base::transaction::Slot;
 use kernel_sql_engine::bind::is_built_in_name;
-use kernel_sql_engine::catalog::{AUDIT, Catalog, FIRST_TABLE_ID, IndexState, Object, system};
+use kernel_sql_engine::catalog::{
+    AUDIT, Catalog, FIRST_TABLE_ID, IndexState, Object, Table, system,
+};
 use kernel_sql_engine::exec::branch::is_temporary;
 use kernel_sql_engine::functions::extension::providing;
 use kernel_sql_engine::schema::Uncommitted;
@@ -37,8 +39,9 @@ pub fn concerned_slots(
     private_schema: Option<&str>,
 ) -> Option<BTreeSet<Slot>> {
     // A node that has just started plans in the first version, which every partition must refuse.
-    // During a repartitioning, the partition of a slot is about to change.
-    if committed.version == FIRST_VERSION || committed.growth().is_some() {
+    // While tables are copied, their rows are in further partitions.
+    let is_copying = committed.growth().is_some() || committed.table_move().is_some();
+    if committed.version == FIRST_VERSION || is_copying {
         return None;
     }
     let is_private = |catalog: &Catalog, object: &Object| {
@@ -57,13 +60,17 @@ pub fn concerned_slots(
             (Some(old), Some(new)) if hides_a_name(Some(old), new, change, committed) => {
                 return None;
             }
-            (Some(old), new) => {
-                slots.extend(homes(old, committed)?);
-                if let Some(new) = new {
-                    slots.extend(homes(new, &change.catalog)?);
+            (Some(Object::Table(old)), new) => {
+                slots.insert(only_home(old, committed)?);
+                if let Some(Object::Table(new)) = new {
+                    slots.insert(only_home(new, &change.catalog)?);
                 }
             }
-            (None, Some(_)) => return None,
+            // It goes with its column. Any other sequence may serve a spread table.
+            (Some(Object::Sequence(old)), None) if old.owner_column.is_some() => {
+                slots.insert(old.home?);
+            }
+            _ => return None,
         }
     }
     Some(slots)
@@ -91,9 +98,17 @@ fn has_index_build(object: &Object) -> bool {
     indexes.any(|index| index.state == IndexState::WriteOnly)
 }
 
-/// The slots of which every plan that uses the object touches one. None if there are no such slots.
-fn homes(_object: &Object, _catalog: &Catalog) -> Option<Vec<Slot>> {
-    None
+/// The home that every plan touches if it reads or writes the table's rows, or stores values of its
+/// row type. None if a plan may do so elsewhere.
+fn only_home(table: &Table, catalog: &Catalog) -> Option<Slot> {
+    let home = table.home?;
+    let stays_there = |dependent: &Object| match dependent {
+        Object::Table(other) => other.home == Some(home),
+        Object::Composite(_) | Object::Domain(_) => false,
+        _ => true,
+    };
+    let mut dependents = catalog.dependents(table.meta.oid);
+    dependents.all(stays_there).then_some(home)
 }
 
 /// True if `new` takes a name that could mean something else so far, on any search path.

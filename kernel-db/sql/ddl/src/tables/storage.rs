@@ -106,7 +106,7 @@ pub(super) fn has_at_least(change: &mut Change<'_>, table: &Table, count: usize)
     change.with_executor(|ctx| {
         let mut rows = Vec::new();
         ctx.store.set(StoreMode::AcceptHeads(true));
-        let scan = Scan::forward(&from, &to, count, None);
+        let scan = Scan::forward(&from, &to, count, table.home);
         let scanned = ctx.store.scan(scan, &mut rows);
         ctx.store.set(StoreMode::AcceptHeads(false));
         scanned.map(|()| rows.len() == count)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kernel_base::error::Result;
 use kernel_base::schema_version::version_of;
-use kernel_base::transaction::Purpose;
+use kernel_base::transaction::{Purpose, Slot};
 use kernel_sql_types::stream::{BATCH_BYTES, RowStream};
 
 use super::{Done, ExecCtx, Frame, capture, query, row_bytes};
@@ -23,6 +23,8 @@ pub struct Stream {
     /// A schema version in which the plan is valid. None if the caller has checked the plan since
     /// the time of the snapshot.
     pub planned: Option<u64>,
+    /// Homes that it reads besides the first partition. They may have newer versions than that one.
+    pub homes: Vec<Slot>,
 }
 
 pub(super) fn run(
@@ -40,12 +42,13 @@ pub(super) fn run(
         if bytes >= BATCH_BYTES {
             ctx.env.budget.leave_event_loop()?;
             if let Some(planned) = stream.planned.take() {
-                let row = ctx
-                    .store
-                    .get_for(Purpose::Unrecorded, &schema_version_key(), None)?;
-                let version = version_of(row.as_deref());
-                if version > planned {
-                    return Err(schema_changed(planned, version));
+                for slot in stream.homes.iter().copied().map(Some).chain([None]) {
+                    let key = schema_version_key();
+                    let row = ctx.store.get_for(Purpose::Unrecorded, &key, slot)?;
+                    let version = version_of(row.as_deref());
+                    if version > planned {
+                        return Err(schema_changed(planned, version));
+                    }
                 }
             }
             // The rows must not leave a statement that was refused.
