@@ -6,47 +6,48 @@ use kernel_db::node::{Durability, NodeConfig, recover};
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, eventually, query, stamp, state};
+use crate::numbers::scrape;
 
 const PARTITIONS: u32 = 4;
 /// The pause between two entries with which a coordinator deletes its finished decisions.
 const FORGET_PAUSE_MS: u128 = 100;
 
-/// The client is in a new database, which has a home.
-async fn start(nodes: usize, partitions: u32, replicas: u32) -> (Cluster, Client) {
-    let cluster = Cluster::steady(nodes, partitions, replicas, Durability::Fsync);
+/// The client is in a new database, which has a home. The last value is the metrics port of node 1.
+async fn start(nodes: usize, partitions: u32, replicas: u32) -> (Cluster, Client, u16) {
+    let port = crate::ports::free(nodes as u16);
+    let cluster = Cluster::prepare_steady(nodes, partitions, replicas, Durability::Fsync)
+        .configured(|config| config.metrics_port = port + config.node_id as u16 - 1)
+        .started();
     let admin = cluster.connect(1).await;
     cluster.ready(&admin).await;
     query(&admin, "CREATE DATABASE app").await;
     let client = connect(&cluster, 1).await;
-    (cluster, client)
+    (cluster, client, port)
 }
 
 async fn connect(cluster: &Cluster, node: u64) -> Client {
     testkit::sql::connect(&format!("postgres://dbos@{}/app", cluster.address(node))).await
 }
 
-/// The sum over all groups of a cluster with three replicas.
-async fn log_entries(client: &Client) -> u128 {
-    let replicas = 3 * (PARTITIONS + 1);
-    let sql = format!(
-        "SELECT sum(last) FROM (SELECT max(last_index) AS last, count(*) AS replicas
-         FROM dbos.replicas GROUP BY partition_id) logs HAVING sum(replicas) = {replicas}"
-    );
-    let sum = eventually(client, &sql, |sum| !sum.is_empty()).await;
-    sum.parse().unwrap()
+/// The sum over all groups, as the node with this metrics port knows them.
+fn log_entries(port: u16) -> u128 {
+    let mut metrics = scrape(port);
+    metrics.retain(|name, _| name.contains("commit_index"));
+    assert!(metrics.len() > 1, "{metrics:?}");
+    metrics.values().map(|index| *index as u128).sum()
 }
 
 /// Runs the statements 100 times, with the round's number for `#`. The entries that only the
 /// passing time causes do not count.
-async fn entries_of_100(client: &Client, statements: &[&str]) -> u128 {
+async fn entries_of_100(client: &Client, port: u16, statements: &[&str]) -> u128 {
     let began = Instant::now();
-    let before = log_entries(client).await;
+    let before = log_entries(port);
     for round in 0..100 {
         for statement in statements {
             query(client, &statement.replace('#', &round.to_string())).await;
         }
     }
-    let entries = log_entries(client).await - before;
+    let entries = log_entries(port) - before;
     println!("{entries} entries in {:?}: {statements:?}", began.elapsed());
     entries.saturating_sub(began.elapsed().as_millis() / FORGET_PAUSE_MS)
 }
@@ -74,34 +75,34 @@ async fn versions(client: &Client) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn migrations_and_temporary_tables_take_few_log_entries() {
-    let (_cluster, client) = start(3, PARTITIONS, 3).await;
+    let (_cluster, client, port) = start(3, PARTITIONS, 3).await;
     let migration = [
         "CREATE TABLE model_# (id serial PRIMARY KEY, name text NOT NULL)",
         "ALTER TABLE model_# ADD COLUMN status int",
         "CREATE INDEX ON model_# (name)",
         "ALTER TABLE model_# ALTER COLUMN status SET DEFAULT 0",
     ];
-    assert!(entries_of_100(&client, &migration).await <= 1100);
+    assert!(entries_of_100(&client, port, &migration).await <= 1100);
 
     query(&client, "CREATE TABLE applied (version int PRIMARY KEY)").await;
     let [a, b, c, d] = migration.map(|statement| statement.replace("model", "entity"));
     let record = "INSERT INTO applied VALUES (#)";
     let explicit = ["BEGIN", &a, &b, &c, &d, record, "COMMIT"];
-    assert!(entries_of_100(&client, &explicit).await <= 410);
+    assert!(entries_of_100(&client, port, &explicit).await <= 410);
 
     let comment = ["COMMENT ON COLUMN model_#.name IS 'its name'"];
-    assert!(entries_of_100(&client, &comment).await <= 105);
+    assert!(entries_of_100(&client, port, &comment).await <= 105);
 
     let temporary = [
         "CREATE TEMPORARY TABLE scratch (id serial PRIMARY KEY, note text)",
         "DROP TABLE scratch",
     ];
-    assert!(entries_of_100(&client, &temporary).await <= 210);
+    assert!(entries_of_100(&client, port, &temporary).await <= 210);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_change_reaches_the_partitions_whose_plans_it_can_outdate() {
-    let (_cluster, client) = start(1, PARTITIONS, 1).await;
+    let (_cluster, client, _) = start(1, PARTITIONS, 1).await;
     let all = PARTITIONS as usize;
     for (change, partitions) in [
         ("CREATE TABLE t (k serial PRIMARY KEY, v int)", 0),
@@ -146,7 +147,7 @@ async fn a_change_reaches_the_partitions_whose_plans_it_can_outdate() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn every_node_sees_a_new_object_with_the_response() {
-    let (cluster, client) = start(3, PARTITIONS, 3).await;
+    let (cluster, client, _) = start(3, PARTITIONS, 3).await;
     let setup = "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1);
         CREATE FUNCTION counted() RETURNS int8 LANGUAGE plpgsql AS
             'BEGIN RETURN (SELECT count(*) FROM late); END'";
@@ -169,7 +170,7 @@ async fn every_node_sees_a_new_object_with_the_response() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_partitions_get_the_version_if_a_node_does_not_confirm_it() {
-    let (cluster, client) = start(3, 1, 3).await;
+    let (cluster, client, _) = start(3, 1, 3).await;
     assert_eq!(partitions_of(&client, "CREATE TABLE a (k int)").await, 0);
     let before = versions(&client).await;
     cluster.signal(3, "STOP");
@@ -180,7 +181,7 @@ async fn the_partitions_get_the_version_if_a_node_does_not_confirm_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_change_in_the_home_waits_for_writers_and_a_comment_does_not() {
-    let (cluster, client) = start(1, PARTITIONS, 1).await;
+    let (cluster, client, _) = start(1, PARTITIONS, 1).await;
     // The second database has another home than the first partition.
     query(&client, "CREATE DATABASE second").await;
     let url = format!("postgres://dbos@{}/second", cluster.address(1));
@@ -212,17 +213,31 @@ async fn a_change_in_the_home_waits_for_writers_and_a_comment_does_not() {
     assert_eq!(state(&changer, "DROP TABLE t").await, "55P03");
 }
 
+/// The stream checks the version rows of both the first partition and the home.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_transaction_streams_a_join_of_both_layouts() {
+    let (_cluster, client, _) = start(2, PARTITIONS, 1).await;
+    let setup = "CREATE TABLE t AS SELECT repeat('x', 1000) AS v FROM generate_series(1, 100);
+        CREATE TABLE wide (k int PRIMARY KEY) WITH (dbos.layout = spread);
+        INSERT INTO wide SELECT generate_series(1, 50)";
+    query(&client, setup).await;
+    query(&client, "ALTER TABLE t ADD w int").await;
+    query(&client, "BEGIN").await;
+    let rows = client.query("SELECT * FROM t, wide", &[]).await.unwrap();
+    assert_eq!(rows.len(), 5000);
+}
+
 /// Only one of the nodes has a replica of the system group.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_past_has_the_tables_that_no_partition_has_heard_of() {
-    let (cluster, client) = start(2, 2, 1).await;
+    let (cluster, client, _) = start(2, 2, 1).await;
     let before = stamp(&client).await;
     query(&client, "CREATE TABLE t (k int PRIMARY KEY)").await;
     query(&client, "INSERT INTO t VALUES (1)").await;
     let between = stamp(&client).await;
     query(&client, "INSERT INTO t VALUES (2)").await;
     let read = |at: &str| format!("SELECT count(*) FROM t AS OF SYSTEM TIME {at}");
-    for change in ["SELECT", "CREATE TABLE u (k int)"] {
+    for change in ["SELECT 1", "CREATE TABLE u (k int)"] {
         query(&client, change).await;
         for node in [1, 2] {
             let reader = connect(&cluster, node).await;
@@ -234,16 +249,17 @@ async fn the_past_has_the_tables_that_no_partition_has_heard_of() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_recovery_skips_the_ids_that_lost_tables_may_have() {
-    let (mut cluster, client) = start(3, 1, 3).await;
+    let (mut cluster, client, port) = start(3, 1, 3).await;
     let oid = async |client: &Client, table: &str| -> u64 {
         query(client, &format!("CREATE TABLE {table} (k int)")).await;
         let oid = query(client, &format!("SELECT '{table}'::regclass::oid")).await;
         oid.parse().unwrap()
     };
     let old = oid(&client, "old").await;
-    let lag = "SELECT count(*) FILTER (WHERE applied_index = last) FROM (SELECT *,
-               max(last_index) OVER (PARTITION BY partition_id) AS last FROM dbos.replicas) logs";
-    eventually(&client, lag, |current| current == "6").await;
+    testkit::wait_until("the survivor has all entries", || {
+        let others = log_entries(port + 1).max(log_entries(port + 2));
+        log_entries(port) >= others
+    });
     for node in 1..=3 {
         cluster.kill(node);
     }

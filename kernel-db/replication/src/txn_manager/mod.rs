@@ -153,7 +153,7 @@ impl TxnManager {
 
     /// The lock of a table with a home exists only there. A storage id must keep its home.
     pub fn set_homes(&self, home_of: HomeOf) {
-        self.home_of.replace(home_of);
+        *self.home_of.borrow_mut() = home_of;
     }
 
     /// Sorts tables by the group of their home. The spread ones come first.
