@@ -31,17 +31,17 @@ type Visit<'v, T> = &'v mut dyn FnMut(&mut ExecCtx<'_>, &T) -> Result<()>;
 
 /// Calls `visit` with each key and value of an index, in key order; index 0 holds the rows.
 fn each_record(
-    table: u32,
+    table: &Table,
     index: u16,
     ctx: &mut ExecCtx<'_>,
     visit: Visit<'_, (Bytes, Bytes)>,
 ) -> Result<()> {
-    let (mut from, to) = keys::range_of(table, Some(index));
+    let (mut from, to) = keys::range_of(table.id, Some(index));
     let mut batch = Vec::new();
     let mut limit = GROWTH;
     loop {
         batch.clear();
-        let scan = Scan::forward(&from, &to, limit, None);
+        let scan = Scan::forward(&from, &to, limit, table.home);
         ctx.store.scan(scan, &mut batch)?;
         for record in &batch {
             ctx.steps(1 + cost::of_row(record.1.len()))?;
@@ -61,7 +61,7 @@ pub(super) fn each_row(
     visit: Visit<'_, [Value]>,
 ) -> Result<()> {
     let types = table.types();
-    each_record(table.id, 0, ctx, &mut |ctx, (_, stored)| {
+    each_record(table, 0, ctx, &mut |ctx, (_, stored)| {
         visit(ctx, &codec::row::decode(&*table.arranged(stored)?, &types)?)
     })
 }
@@ -103,7 +103,7 @@ fn check_unique(rules: &RowRules, index: &Index, ctx: &mut ExecCtx<'_>) -> Resul
     let mut previous = Bytes::new();
     // The values of `previous` contain a NULL, so they may repeat.
     let mut may_repeat = false;
-    each_record(table.id, index.id, ctx, &mut |ctx, (key, value)| {
+    each_record(table, index.id, ctx, &mut |ctx, (key, value)| {
         let row_key = keys::row_key_of_entry(table.id, key, value)?;
         let values = key.slice(..key.len() - (row_key.len() - keys::PREFIX));
         if values != previous {
@@ -236,7 +236,7 @@ fn row_id(number: i64) -> Value {
 
 fn count_rows(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<i64> {
     let mut count = 0;
-    each_record(table.id, 0, ctx, &mut |_, _| {
+    each_record(table, 0, ctx, &mut |_, _| {
         count += 1;
         Ok(())
     })?;
