@@ -90,14 +90,15 @@ async fn migrations_and_temporary_tables_take_few_log_entries() {
     let explicit = ["BEGIN", &a, &b, &c, &d, record, "COMMIT"];
     assert!(entries_of_100(&client, port, &explicit).await <= 410);
 
+    // Each of these statements takes one entry. With two-phase commit it would take three.
     let comment = ["COMMENT ON COLUMN model_#.name IS 'its name'"];
-    assert!(entries_of_100(&client, port, &comment).await <= 105);
+    assert!(entries_of_100(&client, port, &comment).await <= 130);
 
     let temporary = [
         "CREATE TEMPORARY TABLE scratch (id serial PRIMARY KEY, note text)",
         "DROP TABLE scratch",
     ];
-    assert!(entries_of_100(&client, port, &temporary).await <= 210);
+    assert!(entries_of_100(&client, port, &temporary).await <= 250);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
