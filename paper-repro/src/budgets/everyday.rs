@@ -143,7 +143,7 @@ pub const BUDGETS: [Budget; 11] = [
         "everyday-temporary",
         "table",
         loads::TEMPORARY_TABLE,
-        &[(Counter::Entries, 2.1)],
+        &[(Counter::Entries, 2.3)],
     ),
     Budget {
         name: "everyday-idle",

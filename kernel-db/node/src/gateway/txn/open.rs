@@ -5,7 +5,7 @@
 //! that changes anything that the run looked up, the run is undone and repeated.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -19,10 +19,11 @@ use super::branch_ddl;
 use super::session_locks::SessionCalls;
 use super::statement::{Report, Statement};
 use crate::gateway::SystemView;
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
-use kernel_base::transaction::{RowLock, TxnEnv};
+use kernel_base::transaction::{RowLock, Slot, TxnEnv};
 use kernel_replication::txn::LargeCommits;
 use kernel_replication::txn::two_phase::Ended;
 use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded, Task};
@@ -37,6 +38,7 @@ use kernel_sql::exec::{StatementResult, TxnState};
 use kernel_sql::run::Progress;
 use kernel_sql::schema::{
     Lock, Mode, SchemaAccess, Uncommitted, catalog_lock_key, commit_in_branch, commit_rows,
+    concerned_slots,
 };
 use kernel_sql::stream::RowStream;
 
@@ -363,6 +365,7 @@ impl Gateway {
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
                 group: self.only_group(&plan, &scope),
                 stream: request.stream_of(&plan),
+                stream_homes: self.stream_homes(request, &plan, &scope),
                 fetch: request.fetch.clone(),
             },
         };
@@ -392,6 +395,15 @@ impl Gateway {
         }
         request.calls.borrow_mut().finish(progress.answers);
         Ok(Some(outcome))
+    }
+
+    /// See [`kernel_sql::exec::Stream::homes`].
+    fn stream_homes(&self, request: &Request, plan: &CachedPlan, scope: &[u32]) -> Vec<Slot> {
+        if request.stream.is_none() || scope.len() == 1 {
+            return Vec::new();
+        }
+        let is_read = |home: &Slot| scope.contains(&self.placement.group_of(*home));
+        Vec::from_iter(BTreeSet::from_iter(plan.homes().filter(is_read)))
     }
 
     /// The one group of `scope`, if the plan is short and reads or writes only tables there.
@@ -552,11 +564,13 @@ impl Gateway {
             branch_ddl::hold(own.branch, &open.txn, &patient).await?;
         }
         let rights_at_us = self.start_of_rights(&schema, bounds).await?;
-        let version_row = open.txn.lock_version(&patient).await?;
+        let version_row = open.txn.lock_system_version(&patient).await?;
         // A repartitioning may have committed since the last statement, unknown to this gateway.
         let version = version_of(version_row.as_deref());
         self.schema.catch_up(version, bounds.end().into()).await?;
         open.follow_layout(self.placement.partitions())?;
+        let groups = self.concerned_groups(&schema, &open.env);
+        open.txn.lock_version_in(&groups, &patient).await?;
         schema.start_rights(rights_at_us.map(|at_us| Start {
             version: version + 1,
             at_us,
@@ -574,12 +588,32 @@ impl Gateway {
             }
         };
         let writes = std::mem::take(&mut rows.writes);
-        open.txn.write_schema(&rows.version_row, writes);
+        open.txn.write_schema_in(&groups, &rows.version_row, writes);
+        let is_partial = groups.len() < open.env.partitions as usize;
         let ended = open.txn.commit_locked(record, bounds).await?;
-        if matches!(ended, Ended::Committed(_)) {
-            self.schema.publish(rows).await;
+        match ended {
+            Ended::Committed(_) if is_partial => self.schema.publish_partial(rows).await?,
+            Ended::Committed(_) => self.schema.publish(rows).await,
+            Ended::Repeated(_) => {}
         }
         Ok(ended)
+    }
+
+    /// The partitions that get the change's version row. The system group's must be locked.
+    fn concerned_groups(&self, change: &Uncommitted, env: &TxnEnv) -> Vec<u32> {
+        // A standing call runs at a leader, so it learns of a change only from a version row.
+        let is_private = |context: &&Context| {
+            let connection = self.connections.get(context.pid);
+            connection.is_some_and(|connection| !connection.has_stood.get())
+        };
+        let context = env.context.as_deref().filter(is_private);
+        let private_schema = context.map(|context| context.temp_schema.as_str());
+        let slots = concerned_slots(change, &self.schema.catalog(), private_schema);
+        let Some(slots) = slots.filter(|_| self.schema.may_leave_out_partitions()) else {
+            return self.placement.partition_groups().collect();
+        };
+        let groups = slots.into_iter().map(|slot| self.placement.group_of(slot));
+        BTreeSet::from_iter(groups).into_iter().collect()
     }
 }
 
