@@ -22,6 +22,7 @@ mod event_loop;
 mod faults;
 mod healing;
 mod index_builds;
+mod join_rounds;
 mod large_reads;
 mod large_values;
 mod large_writes;

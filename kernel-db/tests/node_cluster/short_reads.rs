@@ -40,7 +40,7 @@ const LONG: &str = "SELECT count(*), sum(length(code)) FROM items WHERE k >= 0";
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
 /// A cluster with four partitions, a client of node 1, and that node's metrics port.
-async fn start(nodes: usize, cores: u32, durability: Durability) -> (Cluster, Client, u16) {
+pub async fn start(nodes: usize, cores: u32, durability: Durability) -> (Cluster, Client, u16) {
     let port = crate::ports::free(nodes as u16);
     let cluster = Cluster::prepare_steady(nodes, 4, nodes as u32, durability)
         .configured(|config| {
@@ -53,7 +53,7 @@ async fn start(nodes: usize, cores: u32, durability: Durability) -> (Cluster, Cl
 }
 
 /// All rows, or the SQLSTATE.
-async fn answer(client: &Client, sql: &str) -> Vec<String> {
+pub async fn answer(client: &Client, sql: &str) -> Vec<String> {
     let line = |message: &SimpleQueryMessage| match message {
         SimpleQueryMessage::Row(row) => {
             let values = (0..row.len()).map(|at| row.get(at));
@@ -67,7 +67,7 @@ async fn answer(client: &Client, sql: &str) -> Vec<String> {
     }
 }
 
-fn runs(port: u16) -> f64 {
+pub fn runs(port: u16) -> f64 {
     scrape(port)["dbos_statement_runs_total"]
 }
 

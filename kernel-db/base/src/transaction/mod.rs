@@ -1,5 +1,6 @@
 //! What a transaction sees of its partition, and what the partition sees of a transaction.
 
+mod look_ahead;
 mod split_row;
 mod store;
 
@@ -13,6 +14,7 @@ use crate::context::Context;
 use crate::error::{Error, Restart, Result};
 use crate::lock_timeout::LockTimeout;
 use crate::overtime::Overtime;
+pub use look_ahead::LookAhead;
 pub use split_row::SplitRow;
 pub use store::{
     Dropped, NewKey, Property, Purpose, RowLock, RowWrite, Scan, SlotKey, Store, StoreKind,

@@ -163,6 +163,9 @@ pub enum Property<'a> {
     AllowsBlindWrites,
     /// A read may be a request to another node, so that `announce` saves round trips.
     Prefetches,
+    /// The run has few steps, and its lookups on other nodes share their requests. They cost less
+    /// than an attempt to read the whole table.
+    SharesLookups,
     /// The transaction does not see later commits: from REPEATABLE READ on.
     SeesOneMoment,
     /// Another transaction may hold a row lock. Otherwise FOR UPDATE has nothing to ask.
@@ -197,6 +200,8 @@ pub enum StoreMode {
     AcceptHeads(bool),
     /// While this is on, every read locks and returns the newest rows, at any isolation level.
     ReadNewest(bool),
+    /// The next scan is the first of several that will probably read so many rows of its range.
+    ExpectRows(usize),
     /// In a branch: the rights with which rows are written.
     WriteAs(Writer),
     /// In a branch: the further reads of this run are not recorded.
@@ -257,6 +262,12 @@ pub trait Store {
     /// All ranges have the same limit.
     fn announce(&mut self, _: Purpose, _keys: &[SlotKey], _ranges: &[Scan<'_>]) -> Result<()> {
         Ok(())
+    }
+
+    /// How many reads of this run got no rows because the store has yet to fetch them. After such a
+    /// guess the run only shows what else it needs: the store discards its result, and repeats it.
+    fn guesses(&self) -> usize {
+        0
     }
 
     /// Some if the store reads a snapshot, and can run parts of a query in its partitions.

@@ -11,6 +11,7 @@ mod at_leader;
 mod base;
 mod eviction;
 mod excerpt;
+mod guesses;
 mod locked;
 mod lookups;
 mod needs;
@@ -197,6 +198,10 @@ pub(super) struct Known {
     /// As `Body::pushes_down`.
     pushes_down: bool,
     needs: Vec<Need>,
+    /// The statement is a short query, whose runs may go on after a miss (`guesses`).
+    may_guess: bool,
+    /// As `Store::guesses`.
+    guesses: usize,
     ask: Option<Fetcher>,
     /// Present while a thread runs a statement that may push its scans down.
     pub scans: Option<Box<dyn SnapshotScans>>,
@@ -237,6 +242,8 @@ impl Known {
             accepts_heads: false,
             pushes_down: true,
             needs: Vec::new(),
+            may_guess: false,
+            guesses: 0,
             ask: None,
             scans: None,
             spans: BTreeMap::new(),
@@ -260,6 +267,7 @@ impl Known {
         self.usage.locks_at_snapshot = self.usage.locks;
         self.cancel = cancel;
         (self.at_leader, self.pushes_down) = (None, body.pushes_down());
+        self.may_guess = body.overlay_record().is_some();
         let rows = if body.streams() {
             u64::MAX
         } else {
@@ -290,6 +298,7 @@ impl Known {
     /// A statement runs, perhaps not for the first time.
     pub fn begin_run(&mut self) {
         (self.calls, self.accepts_heads) = (0, false);
+        self.guesses = 0;
         self.quota.begin_run();
         self.bases.searches = 0;
         self.locked_scan_rows = 0;

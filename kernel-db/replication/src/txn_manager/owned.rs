@@ -112,6 +112,10 @@ impl Rows for OwnedRows<'_> {
         self.rows.accept_heads(accepts);
     }
 
+    fn guesses(&self) -> usize {
+        self.rows.guesses()
+    }
+
     fn expect(&mut self, keys: &[Key]) -> Result<()> {
         let stored = keys.iter().filter(|k| self.owned.claim(&k.1) != Claim::New);
         self.rows.expect(&stored.cloned().collect::<Vec<_>>())

@@ -54,6 +54,16 @@ pub(super) trait Rows {
     fn base(&mut self, branch: Branch, group: u32, scan: Scan<'_>) -> Result<Vec<Row>>;
     /// As `StoreMode::AcceptHeads`.
     fn accept_heads(&mut self, _accepts: bool) {}
+    /// As `StoreMode::ExpectRows`.
+    fn expect_rows(&mut self, _count: usize) {}
+    /// As `Store::guesses`.
+    fn guesses(&self) -> usize {
+        0
+    }
+    /// As `Property::SharesLookups`.
+    fn shares_lookups(&self) -> bool {
+        false
+    }
     /// These are going to be read with `Intent::Write`.
     fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()>;
     /// As `expect`, of ranges, all of one limit.
@@ -430,6 +440,7 @@ impl Store for TxnStore<'_> {
             Property::Prefetches => {
                 !self.reads_newest && !matches!(self.intent, Intent::Lock(lock) if !waits(lock))
             }
+            Property::SharesLookups => self.rows.shares_lookups(),
             Property::SeesOneMoment => self.rows.are_of_one_moment(),
             Property::MayBeLocked => true,
             Property::ReadsApart => {
@@ -468,6 +479,7 @@ impl Store for TxnStore<'_> {
             StoreMode::KeepLeases { holder, numbers } => {
                 self.kept_leases = Some(Box::new(KeptLeases { holder, numbers }));
             }
+            StoreMode::ExpectRows(count) => self.rows.expect_rows(count),
             StoreMode::WriteAs(_) | StoreMode::SkipReads => {}
         }
     }
@@ -509,6 +521,10 @@ impl Store for TxnStore<'_> {
             Purpose::Write => self.expect(keys, ranges),
             _ => self.prefetch(keys, ranges),
         }
+    }
+
+    fn guesses(&self) -> usize {
+        self.rows.guesses()
     }
 
     fn write(&mut self, key: &[u8], slot: Option<Slot>, write: RowWrite) -> Result<()> {

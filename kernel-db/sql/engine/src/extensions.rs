@@ -9,12 +9,13 @@ use std::sync::{Arc, OnceLock};
 use sqlparser::ast::CreateFunction;
 
 use crate::catalog::{Catalog, FunctionDef, NameScope, Procedure, Table};
-use crate::exec::ExecCtx;
 use crate::exec::batches::BatchExtension;
 use crate::exec::branch::OwnObjects;
+use crate::exec::{ExecCtx, Frame};
 use crate::functions::overload::Overload;
 use crate::functions::set::{Resolver, Rows};
 use crate::functions::{self, Lookup};
+use crate::plan::Step;
 use crate::prepare::ParamScope;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
@@ -79,6 +80,16 @@ pub(crate) fn merge_objects(
     plan.run(ctx, &[]).map(drop)
 }
 
+/// A request for the rows of a system relation that may match one row of the steps before it.
+pub struct SystemSearch<'a> {
+    /// The relation's step, and the later ones.
+    pub steps: &'a [Step],
+    pub frame: Frame<'a>,
+    pub catalog: &'a Arc<Catalog>,
+    /// From time to time: the steps that the earlier searches of this step have cost.
+    pub spent: Option<u64>,
+}
+
 /// Implemented by `kernel-sql-system`.
 pub trait SystemExtension: Sync {
     /// Tables of scalar functions.
@@ -89,6 +100,14 @@ pub trait SystemExtension: Sync {
 
     /// The rows of a relation that `catalog/system.txt` lists.
     fn rows(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Rows>;
+
+    /// Some rows of such a relation, among them all that contribute to the join. None if the
+    /// conditions name no objects, or if all rows cost less than further searches.
+    fn search(
+        &self,
+        search: &SystemSearch<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Vec<Vec<Value>>>>;
 
     /// Evaluates a function that asks the nodes or uses a sequence. No argument is NULL.
     fn call(&self, lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value>;

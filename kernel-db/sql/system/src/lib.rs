@@ -14,7 +14,7 @@ pub use introspect::relations::cache as relation_cache;
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::{Catalog, Table};
 use kernel_sql_engine::exec::ExecCtx;
-use kernel_sql_engine::extensions::SystemExtension;
+use kernel_sql_engine::extensions::{SystemExtension, SystemSearch};
 use kernel_sql_engine::functions::Lookup;
 use kernel_sql_engine::functions::overload::Overload;
 use kernel_sql_engine::functions::set::{Resolver, Rows};
@@ -48,12 +48,20 @@ impl SystemExtension for SystemCatalog {
         match provenance::rows(table, ctx)? {
             Some(rows) => Ok(rows),
             None => {
-                let rows = introspect::rows(ctx, table)?;
+                let whole = introspect::rows(ctx, table)?;
                 Ok(Box::new(
-                    (0..rows.len()).map(move |at| Ok(rows[at].clone())),
+                    (0..whole.rows.len()).map(move |at| Ok(whole.rows[at].clone())),
                 ))
             }
         }
+    }
+
+    fn search(
+        &self,
+        search: &SystemSearch<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Vec<Vec<Value>>>> {
+        introspect::search(search, ctx)
     }
 
     fn call(&self, lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {

@@ -20,6 +20,7 @@ mod procedures;
 mod rematched;
 mod routes;
 mod scripts;
+mod system_search;
 mod user_types;
 mod users;
 mod value_formats;

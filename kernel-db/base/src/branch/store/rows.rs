@@ -90,6 +90,7 @@ impl Store for BranchStore<'_> {
         match property {
             Property::AllowsBlindWrites
             | Property::Prefetches
+            | Property::SharesLookups
             | Property::SeesOneMoment
             | Property::MayBeLocked => self.trunk.has(property),
             // The delta's index entries fit the base's rows, but not always the trunk's.
@@ -109,7 +110,10 @@ impl Store for BranchStore<'_> {
         match mode {
             StoreMode::WriteAs(writer) => self.writer = writer,
             StoreMode::SkipReads => self.log = None,
-            StoreMode::AcceptHeads(_) | StoreMode::ReadNewest(_) | StoreMode::KeepLeases { .. } => {
+            StoreMode::AcceptHeads(_)
+            | StoreMode::ReadNewest(_)
+            | StoreMode::ExpectRows(_)
+            | StoreMode::KeepLeases { .. } => {
                 self.trunk.set(mode);
             }
         }
@@ -177,6 +181,10 @@ impl Store for BranchStore<'_> {
         };
         let ranges = self.range_places(ranges);
         self.trunk.announce(purpose, &keys, &scans(&ranges))
+    }
+
+    fn guesses(&self) -> usize {
+        self.trunk.guesses()
     }
 
     fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {

@@ -100,6 +100,9 @@ fn snapshot_for(at: &Snapshot, intent: Intent) -> Snapshot {
 
 impl Rows for Known {
     fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>> {
+        if let Some(at) = self.snapshot_for_guesses(intent) {
+            return self.read_or_guess(|known| known.snapshot_row(group, key, &at));
+        }
         self.check()?;
         let lock = match (&self.view, intent) {
             (_, Intent::Write) => self.read_lock(WRITE),
@@ -117,6 +120,9 @@ impl Rows for Known {
     }
 
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>> {
+        if let Some(at) = self.snapshot_for_guesses(intent) {
+            return self.read_or_guess(|known| known.snapshot_rows(groups, scan, &at));
+        }
         self.check()?;
         let how = match (&self.view, intent) {
             (_, Intent::Write | Intent::Reference) => self.range_lock(LockMode::Update),
@@ -148,12 +154,20 @@ impl Rows for Known {
         Ok(parts)
     }
 
+    fn guesses(&self) -> usize {
+        self.guesses
+    }
+
     fn prefetch(
         &mut self,
         keys: &[(u32, Bytes)],
         ranges: &[(u32, Scan<'_>)],
         intent: Intent,
     ) -> Result<()> {
+        if self.guesses > 0 {
+            // The run goes on, and the reads themselves list what they need.
+            return Ok(());
+        }
         self.check()?;
         if keys.len() >= FOLLOWER_KEYS_MIN {
             self.turn_to_followers();

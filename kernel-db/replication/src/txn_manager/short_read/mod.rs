@@ -7,9 +7,12 @@
 //!
 //! * A leader on the gateway's event loop is called in place (`overlays`). If it has shown an
 //!   uncommitted write, the result waits for that commit (I4).
-//! * For other leaders, a run ends with a list of what it lacks (`remote`). The gateway sends one
-//!   request to each event loop, and runs the statement again. The response to a scan of an index
-//!   also has the rows of its entries (`serve`), so a lookup takes one round.
+//! * For other leaders, a run ends with a list of what it lacks. The gateway sends one request to
+//!   each event loop, keeps the responses (`remote`), and runs the statement again. The response to
+//!   a scan of an index also has the rows of its entries (`serve`), so a lookup takes one round.
+//! * A run does not end at the first read that lacks rows. The store guesses that there are none,
+//!   and the run goes on to its other reads. All lookups of one join or subquery thus share a round.
+//!   Only a run without a guess has a result.
 //!
 //! A short read waits for no lock. It is refused if it meets a prepared write, if it turns out to be
 //! long, or if it needs more than rows. The caller then takes a snapshot. Branches are left out.
@@ -129,7 +132,7 @@ impl TxnManager {
             overlays.past = read.past;
             self.env.count_runs(1);
             let result = run(&mut overlays);
-            let missing = match overlays.stop.take() {
+            let missing = match overlays.take_stop() {
                 Some(Stop::Refused(refusal)) => return Err(refusal),
                 Some(Stop::Missing(missing)) => missing,
                 None if super::drive::is_too_long(&result) => return Err(Refusal::Unsuited),

@@ -1,6 +1,7 @@
 //! The store of one run of a short read.
 
 use bytes::Bytes;
+use foldhash::HashSet;
 
 use super::Pinned;
 use super::remote::Pages;
@@ -28,7 +29,7 @@ const MISSING_MAX: usize = 1024;
 const READ_AHEAD_FACTOR: usize = 8;
 const PAGE_ROWS_MAX: usize = 256;
 
-/// Why a run has ended early. Its result does not count, whatever it has made of the error.
+/// Why the result of a run does not count, whatever it has made of errors and guesses.
 pub(super) enum Stop {
     Refused(Refusal),
     /// It needs these rows of other event loops.
@@ -46,9 +47,16 @@ pub(super) struct Overlays<'a> {
     visits: Vec<Visit>,
     /// The highest of the visited leaders.
     pub schema_version: Option<u64>,
-    /// What the present call has found to be missing.
+    /// What the run has found to be missing, in the order of its reads.
     missing: Vec<OverlayRead>,
-    pub stop: Option<Stop>,
+    /// The group, span, direction and `accepts_heads` of each of those.
+    listed: HashSet<(u32, Span, bool, bool)>,
+    /// The present call has found rows to be missing.
+    lacks_rows: bool,
+    guesses: usize,
+    /// As `StoreMode::ExpectRows`.
+    expected_rows: usize,
+    refusal: Option<Refusal>,
     pub past: Option<Pinned>,
 }
 
@@ -75,7 +83,11 @@ impl<'a> Overlays<'a> {
             visits: Vec::with_capacity(scope.len()),
             schema_version: None,
             missing: Vec::new(),
-            stop: None,
+            listed: HashSet::default(),
+            lacks_rows: false,
+            guesses: 0,
+            expected_rows: 0,
+            refusal: None,
             past: None,
         }
     }
@@ -92,8 +104,17 @@ impl<'a> Overlays<'a> {
 
     /// Ends the run.
     pub fn refuse<T>(&mut self, refusal: Refusal) -> Result<T> {
-        self.stop.get_or_insert(Stop::Refused(refusal));
+        self.refusal.get_or_insert(refusal);
         Err(stopped())
+    }
+
+    /// None if the run's result counts. A refusal after a guess may be due to that guess.
+    pub fn take_stop(&mut self) -> Option<Stop> {
+        if self.guesses == 0 {
+            return self.refusal.take().map(Stop::Refused);
+        }
+        self.missing.truncate(MISSING_MAX);
+        Some(Stop::Missing(std::mem::take(&mut self.missing)))
     }
 
     pub fn accept_heads(&mut self, accepts: bool) {
@@ -104,18 +125,23 @@ impl<'a> Overlays<'a> {
         self.reading.accepts_heads
     }
 
-    /// Makes a call of the store. It ends the run if it is refused, or if rows were missing.
-    fn call<T>(&mut self, call: impl FnOnce(&mut Self) -> Result<T, Refusal>) -> Result<T> {
-        if self.stop.is_some() {
+    /// Makes a call of the store. A refusal ends the run. If rows are missing, it guesses that
+    /// there are none.
+    fn call<T: Default>(
+        &mut self,
+        call: impl FnOnce(&mut Self) -> Result<T, Refusal>,
+    ) -> Result<T> {
+        if self.refusal.is_some() {
             return Err(stopped());
         }
+        self.lacks_rows = false;
         match call(self) {
             Err(refusal) => self.refuse(refusal),
-            Ok(result) if self.missing.is_empty() => Ok(result),
+            Ok(result) if !self.lacks_rows => Ok(result),
             Ok(_) if self.missing.len() > MISSING_MAX => self.refuse(Refusal::Unsuited),
             Ok(_) => {
-                self.stop = Some(Stop::Missing(std::mem::take(&mut self.missing)));
-                Err(stopped())
+                self.guesses += 1;
+                Ok(T::default())
             }
         }
     }
@@ -212,12 +238,20 @@ impl<'a> Overlays<'a> {
             && let Some(rest) = self.pages.rows(group, scan, self.accepts_heads(), out)
         {
             let limit = scan.limit.saturating_mul(READ_AHEAD_FACTOR);
+            let limit = limit.max(self.expected_rows);
             self.miss(group, rest, scan.reverse, limit.min(PAGE_ROWS_MAX));
         }
         Ok(())
     }
 
     fn miss(&mut self, group: u32, span: Span, reverse: bool, limit: usize) {
+        self.lacks_rows = true;
+        if !self
+            .listed
+            .insert((group, span.clone(), reverse, self.accepts_heads()))
+        {
+            return;
+        }
         self.missing.push(OverlayRead {
             group,
             span,
@@ -262,7 +296,7 @@ impl<'a> Overlays<'a> {
                 runs.extend((!run.is_empty()).then_some(run));
             }
             out.append(&mut merge_runs(runs, scan.reverse));
-            let Some(edge) = edge.filter(|_| self.missing.is_empty()) else {
+            let Some(edge) = edge.filter(|_| !self.lacks_rows) else {
                 break;
             };
             let known = out[start..].partition_point(|(key, _)| !is_before(&edge, key));
@@ -288,12 +322,22 @@ impl<'a> Overlays<'a> {
     }
 
     pub fn scan_in(&mut self, groups: &[u32], scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
-        self.call(|this| match groups {
+        let start = out.len();
+        // The rows are seldom spread evenly over the groups.
+        let of_group = share(self.expected_rows, groups.len()).saturating_mul(2);
+        self.expected_rows = self.expected_rows.min(of_group);
+        let result = self.call(|this| match groups {
             _ if this.past.is_some() => Err(Refusal::Unsuited),
             _ if scan.from >= scan.to || scan.limit == 0 => Ok(()),
             [group] => this.rows(*group, scan, out),
             _ => this.merged(groups, scan, out),
-        })
+        });
+        self.expected_rows = 0;
+        if self.lacks_rows {
+            // Lookups for the rows of only some groups would mostly be wasted.
+            out.truncate(start);
+        }
+        result
     }
 
     /// Asks for all of these that other event loops have, in one round.
@@ -316,9 +360,9 @@ impl<'a> Overlays<'a> {
         })
     }
 
-    /// True if the run has used a page, so that reading ahead may save rounds.
+    /// True if the run has used or lacked a page, so that reading ahead may save rounds.
     pub fn has_remote_groups(&self) -> bool {
-        self.pages.schema_version.is_some()
+        self.pages.schema_version.is_some() || self.guesses > 0
     }
 
     fn group_of(&self, slot: Slot) -> u32 {
@@ -340,7 +384,7 @@ fn stopped() -> Error {
 impl Store for Overlays<'_> {
     fn has(&self, property: Property<'_>) -> bool {
         match property {
-            Property::Prefetches => self.has_remote_groups(),
+            Property::Prefetches | Property::SharesLookups => self.has_remote_groups(),
             Property::IsPast => self.past.is_some(),
             _ => false,
         }
@@ -354,9 +398,15 @@ impl Store for Overlays<'_> {
     }
 
     fn set(&mut self, mode: StoreMode) {
-        if let StoreMode::AcceptHeads(accepts) = mode {
-            self.accept_heads(accepts);
+        match mode {
+            StoreMode::AcceptHeads(accepts) => self.accept_heads(accepts),
+            StoreMode::ExpectRows(count) => self.expected_rows = count,
+            _ => {}
         }
+    }
+
+    fn guesses(&self) -> usize {
+        self.guesses
     }
 
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {

@@ -19,7 +19,7 @@ use crate::txn_manager::{Body, Job, TxnManager};
 use kernel_base::branch::Branch;
 use kernel_base::error::{Result, caught};
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{Budget, RowLock, SHORT_STEPS_MAX, Scan};
+use kernel_base::transaction::{Budget, RowLock, SHORT_STEPS_MAX, Scan, Store, StoreMode};
 
 /// For an older snapshot, a leader would search many changes at each read.
 const SNAPSHOT_AGE_US_MAX: u64 = 100_000;
@@ -164,6 +164,18 @@ impl Rows for OverlayRows<'_, '_> {
 
     fn accept_heads(&mut self, accepts: bool) {
         self.overlays.accept_heads(accepts);
+    }
+
+    fn expect_rows(&mut self, count: usize) {
+        self.overlays.set(StoreMode::ExpectRows(count));
+    }
+
+    fn guesses(&self) -> usize {
+        self.overlays.guesses()
+    }
+
+    fn shares_lookups(&self) -> bool {
+        self.overlays.has_remote_groups()
     }
 
     fn are_of_one_moment(&self) -> bool {

@@ -81,6 +81,8 @@ pub struct State {
     pub trial: Option<Trial>,
     /// The reader of the running query may want only its first rows.
     pub may_stop: bool,
+    /// For the join that starts next: its query ends after so many rows. 0 if it does not.
+    pub rows_wanted: usize,
     /// The running scan acts as one under a LIMIT, although its plan has none.
     pub is_sparing: bool,
     /// The statement aggregates one range of keys, which had many rows in its last run.

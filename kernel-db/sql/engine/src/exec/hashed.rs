@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::eval::eval_all;
 use super::kept::Kept;
@@ -12,6 +13,7 @@ use super::spill::{DiskTable, DiskTableBuilder};
 use super::truth::truth;
 use super::{ExecCtx, Frame};
 use crate::Value;
+use crate::catalog::Catalog;
 use crate::compare::GroupKey;
 use crate::plan::{HashKeys, Step};
 use kernel_base::error::Result;
@@ -100,6 +102,8 @@ impl Loader {
 #[derive(Clone, Default)]
 pub(super) struct Cached {
     pub rows: Option<Rc<Hashed>>,
+    /// The catalogue that all searches of a system relation describe.
+    pub catalog: Option<Arc<Catalog>>,
     spent: u64,
     next_try: u64,
 }

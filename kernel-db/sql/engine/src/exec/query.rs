@@ -59,6 +59,12 @@ fn run_own(
         return Ok(());
     };
     let wanted = query.is_top().then(|| limit.rows());
+    ctx.batch.rows_wanted = match query.limit {
+        _ if !query.may_stop(false) => 0,
+        Some(_) => limit.rows(),
+        // EXISTS.
+        None => 1,
+    };
     let mut emit = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| limit.pass(row, ctx, sink);
     if !query.locks.is_empty() {
         ctx.require_present("lock rows")?;

@@ -344,6 +344,12 @@ fn range_rows(
     Ok(ControlFlow::Continue(()))
 }
 
+/// The rows of the chunks that a reader gets which stops after `wanted` rows, up to the largest one.
+pub(super) fn rows_read_for(wanted: usize) -> usize {
+    let add = |rows: usize, chunk: &usize| if rows < wanted { rows + chunk } else { rows };
+    CHUNKS.iter().fold(0, add)
+}
+
 /// Reads a range in growing chunks.
 struct Chunks {
     /// What is left of the range.

@@ -1,6 +1,7 @@
 //! FROM: steps extend the row one after another (nested loops; hashed or kept rows where the planner said so).
 
 mod large_joins;
+mod system_search;
 
 use std::ops::ControlFlow;
 use std::rc::Rc;
@@ -8,11 +9,12 @@ use std::rc::Rc;
 use super::hashed::{Cached, Hashed, Probe};
 use super::source::{self, Consumer};
 use super::truth::truth;
-use super::{ExecCtx, Frame, capture};
+use super::{ExecCtx, Frame, capture, scan};
 use crate::Value;
 use crate::explain::Operator;
 use crate::plan::{Each, Source, Step};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{LookAhead, Property, StoreMode};
 use large_joins::{BATCHED_FROM_ROWS, Waiting};
 
 /// With more rows in a later step, the first table is scanned and not looked up by their keys.
@@ -51,6 +53,7 @@ pub fn extend(
         matches: vec![Vec::new(); kept],
         arrivals: 0,
         waiting: Vec::new(),
+        look_ahead: look_ahead(ctx),
     };
     if walk.step(0, &mut row, ctx, sink)?.is_break() {
         return Ok(ControlFlow::Break(()));
@@ -64,6 +67,18 @@ pub fn extend(
         }
     }
     Ok(ControlFlow::Continue(()))
+}
+
+/// Takes the LIMIT of the query that has just started, and tells the store what to expect.
+#[inline]
+fn look_ahead(ctx: &mut ExecCtx<'_>) -> LookAhead {
+    let wanted = std::mem::take(&mut ctx.batch.rows_wanted);
+    if wanted == 0 {
+        return LookAhead::default();
+    }
+    let rows = scan::rows_read_for(wanted);
+    ctx.store.set(StoreMode::ExpectRows(rows));
+    LookAhead::new(wanted, ctx.store)
 }
 
 #[inline]
@@ -84,6 +99,7 @@ struct Walk<'w> {
     arrivals: u64,
     /// For each step, or empty.
     waiting: Vec<Option<Waiting>>,
+    look_ahead: LookAhead,
 }
 
 impl Walk<'_> {
@@ -96,6 +112,7 @@ impl Walk<'_> {
         sink: &mut RowSink<'_>,
     ) -> Result<ControlFlow<()>> {
         if i == self.steps.len() {
+            self.look_ahead.has_result = true;
             return sink(ctx, row);
         }
         self.arrivals += u64::from(i > 0);
@@ -151,6 +168,8 @@ impl Walk<'_> {
         let mut matched = false;
         let flow = if step.hash.is_none() && !step.keep {
             self.read_rows(i, step, row, ctx, &mut matched, sink)?
+        } else if let Some(found) = self.search_system(i, row, ctx)? {
+            self.found_rows(i, found, row, ctx, &mut matched, sink)?
         } else if let Some(kept) = self.kept_if_cheaper(i, step, ctx)? {
             self.kept_rows(i, &kept, row, ctx, &mut matched, sink)?
         } else {
@@ -194,7 +213,11 @@ impl Walk<'_> {
         let each: &mut Consumer<'_> = &mut |ctx, fill| {
             row.truncate(step.offset);
             fill(row)?;
-            self.candidate(i, step, row, ctx, matched, sink)
+            let flow = self.candidate(i, step, row, ctx, matched, sink)?;
+            if i == 0 && self.look_ahead.ends_with_row(ctx.store) {
+                return Ok(ControlFlow::Break(()));
+            }
+            Ok(flow)
         };
         let Some((later, column, scan, tid_key)) = joined else {
             return source::rows(step, &frame, ctx, each);
@@ -304,6 +327,9 @@ impl Walk<'_> {
             let Some(mut rows_max) = self.cache(i, ctx).due() else {
                 return Ok(None);
             };
+            if ctx.store.has(Property::SharesLookups) {
+                return Ok(None);
+            }
             if is_first_try && large_joins::meets_whole_table(&self.steps[..=i], ctx)? {
                 rows_max = u64::MAX;
             }

@@ -24,6 +24,7 @@ pub(crate) mod quotas;
 pub(crate) mod reg;
 pub(crate) mod relations;
 mod rows;
+mod search;
 mod sequences;
 pub(crate) mod sets;
 mod sizes;
@@ -32,6 +33,7 @@ pub(crate) mod type_limits;
 pub(crate) mod updatable;
 
 pub(crate) use relations::rows;
+pub(crate) use search::search;
 
 use kernel_sql_engine::catalog::Catalog;
 use kernel_sql_engine::functions::FnCtx;

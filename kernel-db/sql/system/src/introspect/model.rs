@@ -42,6 +42,13 @@ pub(super) fn schema_names(catalog: &Catalog) -> impl Iterator<Item = &str> {
     built_in.chain(stored.filter(|name| !is_built_in_schema(name)))
 }
 
+/// The objects of the current database's schemas.
+pub(super) fn members(catalog: &Catalog) -> impl Iterator<Item = &Object> {
+    catalog
+        .schemas()
+        .flat_map(|schema| catalog.children(schema.meta.oid))
+}
+
 pub(super) fn schema_by_oid(catalog: &Catalog, oid: u32) -> Option<&str> {
     match oid::FIXED_SCHEMAS.iter().find(|(fixed, _)| *fixed == oid) {
         Some((_, name)) => catalog.has_schema(name).then_some(name),
@@ -179,7 +186,7 @@ impl<'a> Class<'a> {
     }
 
     /// The system relations that the catalogue lists.
-    pub fn of_system(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
+    fn of_system(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
         let listed = system::all().filter(|table| is_listed(catalog, table));
         listed.map(|table| Self::of(catalog, Relation::Table(table)))
     }
@@ -326,14 +333,6 @@ pub(super) fn constraints(table: &Table) -> impl Iterator<Item = Constraint<'_>>
 }
 
 impl<'a> Constraint<'a> {
-    #[allow(
-        clippy::redundant_closure,
-        reason = "the closure shortens a static lifetime"
-    )]
-    pub fn all(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
-        catalog.tables().flat_map(|table| constraints(table))
-    }
-
     pub fn by_oid(catalog: &'a Catalog, oid: u32) -> Option<Self> {
         let (owner, part) = oid::part_of(catalog, oid)?;
         constraints(catalog.table_by_oid(owner)?).find(|constraint| constraint.part() == part)

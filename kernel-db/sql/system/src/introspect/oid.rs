@@ -10,10 +10,13 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::sync::OnceLock;
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::model::constraints;
+use kernel_base::error::Result;
+use kernel_base::transaction::Budget;
 pub(crate) use kernel_sql_engine::catalog::oid::{FIRST_OBJECT, object, object_id, table};
 use kernel_sql_engine::catalog::{self, Catalog, KERNEL_SCHEMA, Meta, PG_CATALOG, PUBLIC};
 
@@ -208,9 +211,26 @@ impl PartOids {
     }
 }
 
+fn parts_cell(catalog: &Catalog) -> &OnceLock<PartOids> {
+    catalog.part_oids(|_| OnceLock::new())
+}
+
+fn parts(catalog: &Catalog) -> &PartOids {
+    parts_cell(catalog).get_or_init(|| PartOids::of(catalog))
+}
+
+/// Computes the oids of all parts on a thread, unless the catalogue has them.
+pub(super) fn prepare_parts(catalog: &Catalog, budget: &mut Budget) -> Result<()> {
+    if parts_cell(catalog).get().is_none() {
+        budget.leave_event_loop()?;
+        parts(catalog);
+    }
+    Ok(())
+}
+
 /// The oid of a part of `owner`; 0 if it has no such part.
 pub(super) fn part(catalog: &Catalog, owner: &Meta, part: Part) -> u32 {
-    let oids = &catalog.part_oids(PartOids::of).oids;
+    let oids = &parts(catalog).oids;
     oids.get(&(owner.oid, part)).copied().unwrap_or(0)
 }
 
@@ -219,7 +239,7 @@ pub(super) fn part_of(catalog: &Catalog, oid: u32) -> Option<(u32, Part)> {
     if oid < FIRST_PART {
         return None;
     }
-    catalog.part_oids(PartOids::of).parts.get(&oid).copied()
+    parts(catalog).parts.get(&oid).copied()
 }
 
 /// `NAME_OID`, with the name cut so that the whole fits into an identifier.

@@ -51,7 +51,8 @@ pub(super) fn find(text: &str) -> Option<u32> {
 
 /// Adds their rows to `pg_type`.
 pub(super) fn list(rows: &mut Rows<'_>) {
-    for own in ALL.iter() {
+    let selection = rows.selection();
+    for own in ALL.iter().filter(|own| selection.has(own.oid, own.name)) {
         let [input, output, receive, send] = own.functions.map(|(oid, _)| oid);
         row!(rows;
             oid = own.oid,

@@ -359,8 +359,8 @@ pub(super) fn owned_sequence<'a>(
     table: &Table,
     number: u16,
 ) -> Option<&'a Arc<Sequence>> {
-    let siblings = catalog.children(table.meta.parent);
-    let mut sequences = siblings.filter_map(|object| object.as_sequence());
+    let dependents = catalog.dependents(table.meta.oid);
+    let mut sequences = dependents.filter_map(|object| object.as_sequence());
     sequences.find(|sequence| {
         sequence.owner.as_ref() == Some(&table.name)
             && sequence_owner(catalog, sequence).is_some_and(|(_, column)| column == number)

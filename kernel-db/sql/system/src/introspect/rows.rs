@@ -1,5 +1,6 @@
 //! Builds the rows of a system relation from named cells.
 
+use super::search::Selection;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, Table, system};
 use kernel_sql_types::{DataType, Value, array};
@@ -68,7 +69,7 @@ impl<T: Cell> Cell for Vec<T> {
 }
 
 pub(super) struct Rows<'a> {
-    catalog: &'a Catalog,
+    selection: &'a Selection<'a>,
     table: &'a Table,
     blank: Vec<Value>,
     rows: Vec<Vec<Value>>,
@@ -77,7 +78,8 @@ pub(super) struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    pub fn new(catalog: &'a Catalog, table: &'a Table) -> Result<Self> {
+    pub fn new(selection: &'a Selection<'a>, table: &'a Table) -> Result<Self> {
+        let catalog = selection.catalog();
         let blank = table.columns.iter().map(|column| {
             let zero = match column.data_type {
                 _ if column.name == system::TABLE_OID => table.id.value(),
@@ -92,12 +94,17 @@ impl<'a> Rows<'a> {
             convert(catalog, zero, column.data_type)
         });
         Ok(Self {
-            catalog,
+            selection,
             table,
             blank: blank.collect::<Result<_>>()?,
             rows: Vec::new(),
             error: None,
         })
+    }
+
+    /// The objects whose rows are wanted. Those of others do no harm.
+    pub fn selection(&self) -> &'a Selection<'a> {
+        self.selection
     }
 
     /// Adds rows that are the same in every catalogue. `fill` runs only once.
@@ -129,7 +136,11 @@ impl<'a> Rows<'a> {
             let table = &self.table.name;
             return Err(Error::internal(format!("{table} has no column {column}")));
         };
-        row[position] = convert(self.catalog, value, self.table.columns[position].data_type)?;
+        row[position] = convert(
+            self.selection.catalog(),
+            value,
+            self.table.columns[position].data_type,
+        )?;
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! Tools expect a row in `pg_type` for every relation. No value has one of these types: the whole
 //! row of a system relation is a `record`.
 
-use super::model::Class;
+use super::model::{Class, is_listed};
 use super::oid;
 use super::relations::types::Properties;
 use super::rows::{Rows, row};
@@ -29,7 +29,14 @@ pub(super) fn relation(catalog: &Catalog, oid: u32) -> Option<Class<'_>> {
 pub(super) fn list(rows: &mut Rows<'_>, catalog: &Catalog) {
     let properties = Properties::of(DataType::Record);
     let [input, output, receive, send] = properties.functions.map(|(oid, _)| oid);
-    for class in Class::of_system(catalog) {
+    let selection = rows.selection();
+    for table in system::all() {
+        let is_selected =
+            selection.has(FIRST + table.id, &table.name) || selection.has_oid(table.id);
+        if !is_selected || !is_listed(catalog, table) {
+            continue;
+        }
+        let class = Class::of(catalog, Relation::Table(table));
         row!(rows;
             oid = FIRST + class.oid,
             typname = class.name,

@@ -305,7 +305,7 @@ impl Store for Recorder<'_> {
             | Property::SeesOneMoment
             | Property::MayBeLocked
             | Property::ReadsApart => self.flag(self.inner.has(property)),
-            Property::AllowsBlindWrites | Property::MayPushDown(_) => {
+            Property::AllowsBlindWrites | Property::SharesLookups | Property::MayPushDown(_) => {
                 property.default_for(self.kind())
             }
             // These two lead only to an error, or to a call that cannot be replayed.
@@ -318,6 +318,7 @@ impl Store for Recorder<'_> {
             // The tape holds whole rows.
             StoreMode::AcceptHeads(_) => {}
             StoreMode::ReadNewest(_)
+            | StoreMode::ExpectRows(_)
             | StoreMode::WriteAs(_)
             | StoreMode::SkipReads
             | StoreMode::KeepLeases { .. } => {
@@ -368,6 +369,11 @@ impl Store for Recorder<'_> {
     fn announce(&mut self, purpose: Purpose, keys: &[SlotKey], ranges: &[Scan<'_>]) -> Result<()> {
         let result = self.inner.announce(purpose, keys, ranges);
         self.checked(result)
+    }
+
+    /// A run with a guess is discarded, and so is its tape.
+    fn guesses(&self) -> usize {
+        self.inner.guesses()
     }
 
     /// Rows that are read elsewhere would not reach the tape.

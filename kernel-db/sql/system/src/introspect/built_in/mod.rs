@@ -127,8 +127,12 @@ impl Function {
 pub(super) fn functions(rows: &mut Rows<'_>) {
     static ROWS: OnceLock<Vec<Vec<Value>>> = OnceLock::new();
     let element = |oid: &u32| DataType::from_oid(*oid).map_or(*oid, |own| own.scalar().oid());
-    rows.constant(&ROWS, |rows| {
-        for own in FUNCTIONS.iter() {
+    let selection = rows.selection();
+    let fill = |rows: &mut Rows<'_>| {
+        for own in FUNCTIONS
+            .iter()
+            .filter(|own| selection.has(own.oid, own.name))
+        {
             row!(rows;
                 oid = own.oid,
                 proname = own.name,
@@ -146,7 +150,12 @@ pub(super) fn functions(rows: &mut Rows<'_>) {
                 prorettype = own.result,
             );
         }
-    });
+    };
+    if selection.is_all() {
+        rows.constant(&ROWS, fill);
+    } else {
+        fill(rows);
+    }
 }
 
 /// The rows of `pg_cast`.

@@ -4,11 +4,13 @@
 //! describes its tables one by one thus pays once for each relation.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
 use kernel_base::error::Result;
+use kernel_base::transaction::Budget;
 use kernel_sql_engine::catalog::Catalog;
 use kernel_sql_types::Value;
+use kernel_sql_types::compare::compare;
 
 /// For the whole process.
 pub const BYTES_MAX: usize = VALUES_MAX * VALUE_BYTES;
@@ -17,7 +19,54 @@ const VALUES_MAX: usize = 500_000;
 const VALUE_BYTES: usize = 50;
 const ENTRIES_MAX: usize = 64;
 
-pub(crate) type SharedRows = Arc<[Vec<Value>]>;
+pub(crate) type SharedRows = Arc<Whole>;
+
+/// All rows of a relation.
+pub(crate) struct Whole {
+    pub rows: Vec<Vec<Value>>,
+    /// For each column that was searched, the numbers of the rows in its order.
+    orders: Vec<OnceLock<Vec<usize>>>,
+}
+
+impl Whole {
+    pub(super) fn shared(rows: Vec<Vec<Value>>) -> SharedRows {
+        let orders = vec![OnceLock::new(); rows.first().map_or(0, Vec::len)];
+        Arc::new(Self { rows, orders })
+    }
+
+    /// The rows whose column has one of `keys`.
+    pub(in crate::introspect) fn find(
+        &self,
+        column: usize,
+        keys: &[Value],
+        budget: &mut Budget,
+    ) -> Result<Vec<Vec<Value>>> {
+        let Some(order) = self.orders.get(column) else {
+            return Ok(Vec::new());
+        };
+        if order.get().is_none() {
+            budget.step(self.rows.len() as u64)?;
+        }
+        let cell = |number: &usize| &self.rows[*number][column];
+        let order = order.get_or_init(|| {
+            let mut numbers = Vec::from_iter(0..self.rows.len());
+            numbers.sort_by(|a, b| compare(cell(a), cell(b)));
+            numbers
+        });
+        let mut found = Vec::new();
+        for key in keys {
+            let first = order.partition_point(|number| compare(cell(number), key).is_lt());
+            let count = order[first..].partition_point(|number| compare(cell(number), key).is_eq());
+            budget.step(count as u64)?;
+            found.extend(
+                order[first..first + count]
+                    .iter()
+                    .map(|number| self.rows[*number].clone()),
+            );
+        }
+        Ok(found)
+    }
+}
 
 /// The weak reference keeps another handle from getting the same address.
 struct Entry {
@@ -29,8 +78,8 @@ struct Entry {
 /// The newest is first.
 static ENTRIES: Mutex<VecDeque<Entry>> = Mutex::new(VecDeque::new());
 
-fn values(rows: &SharedRows) -> usize {
-    rows.len() * rows.first().map_or(0, Vec::len)
+fn values(whole: &Whole) -> usize {
+    whole.rows.len() * whole.orders.len()
 }
 
 /// About the memory of the cache.
@@ -63,7 +112,7 @@ pub(super) fn cached(
     {
         return Ok(Arc::clone(&found.rows));
     }
-    let rows = SharedRows::from(compute()?);
+    let rows = Whole::shared(compute()?);
     if values(&rows) <= VALUES_MAX {
         let (mut entries, mut total) = (entries(), 0);
         entries.push_front(Entry {

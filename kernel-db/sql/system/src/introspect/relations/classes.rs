@@ -9,7 +9,7 @@ use super::super::rows::{Rows, row, set};
 use super::super::system_row_types;
 use super::types::{Properties, column_collation, is_by_value};
 use kernel_sql_engine::catalog::{
-    Catalog, ColumnDef, Identity, Index, IndexMethod, Relation, Table,
+    Catalog, ColumnDef, Identity, Index, IndexMethod, Object, Relation, Table,
 };
 use kernel_sql_types::DataType;
 
@@ -20,7 +20,7 @@ const SEQUENCE_COLUMNS: [(&str, DataType); 3] = [
 ];
 
 pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in Class::all(catalog) {
+    for class in rows.selection().classes() {
         let row_type = class
             .relation
             .oid()
@@ -99,7 +99,7 @@ fn table_class(rows: &mut Rows<'_>, class: Class<'_>, table: &Table) {
 }
 
 pub(super) fn attributes(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in Class::all(catalog) {
+    for class in rows.selection().classes() {
         for (number, column) in class.columns() {
             attribute(rows, class.oid, number, column);
             let secured = class.secured().map(|relation| relation.column(number));
@@ -185,7 +185,7 @@ fn attribute(rows: &mut Rows<'_>, relation: u32, number: u16, column: &ColumnDef
 }
 
 pub(super) fn defaults(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for table in catalog.tables() {
+    for table in rows.selection().tables() {
         for (number, column) in Class::of(catalog, Relation::Table(table)).columns() {
             if let Some(text) = column.declared_default() {
                 row!(rows;
@@ -199,8 +199,8 @@ pub(super) fn defaults(rows: &mut Rows<'_>, catalog: &Catalog) {
     }
 }
 
-pub(super) fn sequences(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for sequence in catalog.sequences() {
+pub(super) fn sequences(rows: &mut Rows<'_>, _: &Catalog) {
+    for sequence in rows.selection().members().filter_map(Object::as_sequence) {
         row!(rows;
             seqrelid = oid::object(&sequence.meta),
             seqtypid = sequence.value_type.data_type().oid(),
@@ -215,11 +215,12 @@ pub(super) fn sequences(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn rules(rows: &mut Rows<'_>, catalog: &Catalog) {
-    let materialized: Vec<_> = catalog
+    let selection = rows.selection();
+    let materialized: Vec<_> = selection
         .tables()
         .filter_map(|own| own.defining_view())
         .collect();
-    for view in catalog.views().map(|own| &**own).chain(&materialized) {
+    for view in selection.views().map(|own| &**own).chain(&materialized) {
         row!(rows;
             oid = oid::part(catalog, &view.meta, Part::Rule),
             rulename = "_RETURN",
@@ -234,7 +235,12 @@ pub(super) fn rules(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in Class::all(catalog).filter(|class| class.kind() == "r") {
+    for class in rows
+        .selection()
+        .classes()
+        .into_iter()
+        .filter(|class| class.kind() == "r")
+    {
         if let Relation::Table(table) = class.relation {
             row!(rows;
                 schemaname = class.schema,
@@ -250,7 +256,7 @@ pub(super) fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn materialized_views(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for table in catalog.tables() {
+    for table in rows.selection().tables() {
         if let Some(view) = table.defining_view() {
             row!(rows;
                 schemaname = &table.schema,
@@ -265,7 +271,12 @@ pub(super) fn materialized_views(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn views(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in Class::all(catalog).filter(|class| class.kind() == "v") {
+    for class in rows
+        .selection()
+        .classes()
+        .into_iter()
+        .filter(|class| class.kind() == "v")
+    {
         let owner = role_name(catalog, owner(class.secured()));
         row!(rows; schemaname = class.schema, viewname = class.name, viewowner = owner);
         if let Relation::View(view) = class.relation {

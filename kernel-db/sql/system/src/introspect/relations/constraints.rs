@@ -1,9 +1,7 @@
 //! Indexes and constraints: `pg_index`, `pg_indexes` and `pg_constraint`.
 
 use super::super::definitions;
-use super::super::model::{
-    Class, Constraint, ConstraintKind, action_names, condition, index_or_primary, namespace,
-};
+use super::super::model::{ConstraintKind, action_names, condition, index_or_primary, namespace};
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
 use super::classes::index_columns;
@@ -14,7 +12,7 @@ use kernel_sql_engine::catalog::{
 use kernel_sql_engine::functions::brin;
 
 pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in Class::all(catalog) {
+    for class in rows.selection().classes() {
         let Relation::Index(table, secondary) = class.relation else {
             continue;
         };
@@ -58,7 +56,7 @@ pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn index_definitions(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in Class::all(catalog) {
+    for class in rows.selection().classes() {
         if let Relation::Index(table, index) = class.relation {
             row!(rows;
                 schemaname = class.schema,
@@ -72,7 +70,7 @@ pub(super) fn index_definitions(rows: &mut Rows<'_>, catalog: &Catalog) {
 
 pub(super) fn constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
     super::user_types::constraints(rows, catalog);
-    for constraint in Constraint::all(catalog) {
+    for constraint in rows.selection().constraints() {
         let table = constraint.table;
         row!(rows;
             oid = constraint.oid(catalog),

@@ -8,6 +8,7 @@ use super::super::model::{
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
+use super::super::search::Selection;
 use super::super::{definitions, deparse};
 use kernel_sql_engine::catalog::{
     Catalog, Index, KERNEL_SCHEMA, Meta, Object, Relation, Table, system,
@@ -39,9 +40,10 @@ fn column(table: &Table, number: u16) -> Address {
     (oid::PG_CLASS, oid::table(table), number)
 }
 
-fn members(catalog: &Catalog) -> impl Iterator<Item = (&Object, Address)> {
-    let objects = catalog.schemas().flat_map(|s| catalog.children(s.meta.oid));
-    objects.filter_map(|object| Some((object, address(object)?)))
+fn members<'a>(selection: &Selection<'a>) -> impl Iterator<Item = (&'a Object, Address)> {
+    selection
+        .members()
+        .filter_map(|object| Some((object, address(object)?)))
 }
 
 struct Graph<'a, 'r> {
@@ -50,8 +52,9 @@ struct Graph<'a, 'r> {
 }
 
 pub(super) fn dependencies(rows: &mut Rows<'_>, catalog: &Catalog) {
+    let selection = rows.selection();
     let mut graph = Graph { rows, catalog };
-    for (object, from) in members(catalog) {
+    for (object, from) in members(selection) {
         let schema = namespace(catalog, object.meta());
         graph.add(from, (oid::PG_NAMESPACE, schema, 0), NORMAL);
         match object {
@@ -231,7 +234,9 @@ impl Graph<'_, '_> {
     /// Their schema is a member too, until users create it.
     fn kernel_extension(&mut self) {
         let extension = (oid::PG_EXTENSION, oid::KERNEL_EXTENSION, 0);
-        for table in system::all().filter(|table| table.schema == KERNEL_SCHEMA) {
+        let selection = self.rows.selection();
+        let tables = system::all().filter(|table| selection.has_oid(table.id));
+        for table in tables.filter(|table| table.schema == KERNEL_SCHEMA) {
             self.add(column(table, 0), extension, EXTENSION);
         }
         if self.catalog.schema(KERNEL_SCHEMA).is_none() {
@@ -242,12 +247,14 @@ impl Graph<'_, '_> {
 }
 
 pub(super) fn comments(rows: &mut Rows<'_>, catalog: &Catalog) {
+    let selection = rows.selection();
     let mut add = |(class, oid, column): Address, comment: Option<&str>| {
         if let Some(text) = comment {
             row!(rows; objoid = oid, classoid = class, objsubid = column, description = text);
         }
     };
-    for name in schema_names(catalog) {
+    let has_schemas = selection.has_schema();
+    for name in schema_names(catalog).take_while(|_| has_schemas) {
         let oid = oid::schema(catalog, name).unwrap_or(0);
         add((oid::PG_NAMESPACE, oid, 0), schema_comment(catalog, name));
     }
@@ -255,21 +262,24 @@ pub(super) fn comments(rows: &mut Rows<'_>, catalog: &Catalog) {
         add((oid::PG_EXTENSION, own.oid, 0), own.comment);
     }
     for (object, address) in
-        members(catalog).filter(|(_, at)| !matches!(at.0, oid::PG_CLASS | oid::PG_EXTENSION))
+        members(selection).filter(|(_, at)| !matches!(at.0, oid::PG_CLASS | oid::PG_EXTENSION))
     {
         add(address, object.meta().comment.as_deref());
     }
-    for class in Class::all(catalog) {
+    for class in selection.classes() {
         add((oid::PG_CLASS, class.oid, 0), class.comment(0));
         for (number, def) in class.columns() {
             add((oid::PG_CLASS, class.oid, number), def.comment.as_deref());
         }
     }
-    for constraint in Constraint::all(catalog) {
+    for constraint in selection
+        .constraints()
+        .filter(|own| own.comment().is_some())
+    {
         let oid = constraint.oid(catalog);
         add((oid::PG_CONSTRAINT, oid, 0), constraint.comment());
     }
-    for (oid, _, trigger) in super::triggers::all(catalog) {
+    for (oid, _, trigger) in super::triggers::selected(selection) {
         add((oid::PG_TRIGGER, oid, 0), trigger.comment.as_deref());
     }
 }

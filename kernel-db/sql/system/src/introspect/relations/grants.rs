@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::super::model::{Class, role_name};
 use super::super::rows::{Rows, row, set};
+use super::super::search::Selection;
 use super::information::name;
 use kernel_sql_engine::catalog::{Catalog, PUBLIC_ROLE, Secured};
 
@@ -40,7 +41,7 @@ pub(super) fn role_column_grants(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn on_tables(rows: &mut Rows<'_>, catalog: &Catalog, listed: Listed) {
-    for (class, relation) in relations(catalog) {
+    for (class, relation) in relations(rows.selection()) {
         for entry in entries(catalog, relation, listed) {
             add(rows, catalog, class, &entry);
             set!(rows; with_hierarchy = entry.privilege == "SELECT");
@@ -49,7 +50,7 @@ fn on_tables(rows: &mut Rows<'_>, catalog: &Catalog, listed: Listed) {
 }
 
 fn on_columns(rows: &mut Rows<'_>, catalog: &Catalog, listed: Listed) {
-    for (class, relation) in relations(catalog) {
+    for (class, relation) in relations(rows.selection()) {
         for (number, column) in class.columns() {
             for entry in entries(catalog, relation.column(number), listed) {
                 add(rows, catalog, class, &entry);
@@ -59,8 +60,11 @@ fn on_columns(rows: &mut Rows<'_>, catalog: &Catalog, listed: Listed) {
     }
 }
 
-fn relations(catalog: &Catalog) -> impl Iterator<Item = (Class<'_>, Secured<'_>)> {
-    let classes = Class::all(catalog).filter(|class| matches!(class.kind(), "r" | "v"));
+fn relations<'a>(selection: &Selection<'a>) -> impl Iterator<Item = (Class<'a>, Secured<'a>)> {
+    let classes = selection
+        .classes()
+        .into_iter()
+        .filter(|class| matches!(class.kind(), "r" | "v"));
     classes.filter_map(|class| Some((class, class.secured()?)))
 }
 

@@ -11,6 +11,7 @@ use super::super::model::{
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
+use super::super::search::Selection;
 use super::super::type_limits::type_limits;
 use super::super::updatable::is_writable;
 use super::super::{definitions, deparse, reg};
@@ -59,12 +60,15 @@ pub(super) fn name(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, schema:
 }
 
 /// The tables and views on which the current role has a privilege. Those of other connections' temporary schemas are left out.
-fn listed(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
+fn listed<'a>(selection: &Selection<'a>) -> impl Iterator<Item = Class<'a>> {
+    let catalog = selection.catalog();
     let own = catalog.scope().temp.as_deref();
-    Class::all(catalog)
+    selection
+        .classes()
+        .into_iter()
         .filter(|class| matches!(class.kind(), "r" | "v"))
         .filter(move |class| !class.is_temporary() || own == Some(class.schema))
-        .filter(|class| {
+        .filter(move |class| {
             let mut columns = class
                 .secured()
                 .into_iter()
@@ -86,7 +90,7 @@ fn schemata(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in listed(catalog) {
+    for class in listed(rows.selection()) {
         row!(rows;
             table_type = match class.kind() {
                 _ if class.is_temporary() => "LOCAL TEMPORARY",
@@ -101,7 +105,7 @@ fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn views(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in listed(catalog).filter(|class| class.kind() == "v") {
+    for class in listed(rows.selection()).filter(|class| class.kind() == "v") {
         let is_writable = is_writable(catalog, class, None);
         row!(rows;
             check_option = "NONE",
@@ -158,7 +162,7 @@ fn attributes(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in listed(catalog) {
+    for class in listed(rows.selection()) {
         for (number, column) in class.columns() {
             let secured = class.secured().map(|relation| relation.column(number));
             if !is_accessible(catalog, secured) {
@@ -197,7 +201,7 @@ fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
 
 /// The columns that generated columns read.
 fn column_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for class in listed(catalog) {
+    for class in listed(rows.selection()) {
         let columns = class.columns();
         for (_, dependent) in &columns {
             let read = dependent
@@ -283,7 +287,8 @@ fn sequences(rows: &mut Rows<'_>, catalog: &Catalog) {
         let (table, number) = sequence_owner(catalog, sequence)?;
         table.columns[table.position_of(number)?].identity
     };
-    for sequence in catalog.sequences().filter(|s| identity(s).is_none()) {
+    let sequences = rows.selection().members().filter_map(Object::as_sequence);
+    for sequence in sequences.filter(|s| identity(s).is_none()) {
         let data_type = sequence.value_type.data_type();
         row!(rows;
             data_type = reg::type_name(catalog, data_type),
@@ -306,7 +311,7 @@ fn specific_name(rows: &mut Rows<'_>, catalog: &Catalog, def: &FunctionDef) {
 }
 
 fn routines(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for def in catalog.functions() {
+    for def in rows.selection().functions() {
         let language = definitions::language(def).to_uppercase();
         let is_function = !def.options.is_procedure;
         row!(rows;
@@ -362,8 +367,11 @@ fn name_beside(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, table: &Tab
 }
 
 /// The standard treats NOT NULL as a check: its table, its name and its column.
-fn not_null_checks(catalog: &Catalog) -> impl Iterator<Item = (&Table, String, &ColumnDef)> {
-    catalog.tables().flat_map(move |table| {
+fn not_null_checks<'a>(
+    selection: &Selection<'a>,
+) -> impl Iterator<Item = (&'a Table, String, &'a ColumnDef)> {
+    let catalog = selection.catalog();
+    selection.tables().flat_map(move |table| {
         let prefix = format!("{}_{}", namespace(catalog, &table.meta), oid::table(table));
         let columns = Class::of(catalog, Relation::Table(table)).columns();
         let required = columns.into_iter().filter(|(_, column)| column.not_null);
@@ -372,8 +380,10 @@ fn not_null_checks(catalog: &Catalog) -> impl Iterator<Item = (&Table, String, &
 }
 
 /// The standard has no EXCLUDE constraints.
-fn standard_constraints(catalog: &Catalog) -> impl Iterator<Item = Constraint<'_>> {
-    Constraint::all(catalog).filter(|constraint| !constraint.is_exclusion())
+fn standard_constraints<'a>(selection: &Selection<'a>) -> impl Iterator<Item = Constraint<'a>> {
+    selection
+        .constraints()
+        .filter(|constraint| !constraint.is_exclusion())
 }
 
 fn table_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
@@ -387,19 +397,19 @@ fn table_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
         name_beside(rows, catalog, "constraint", table, own);
         name_beside(rows, catalog, "table", table, &table.name);
     };
-    for c in standard_constraints(catalog) {
+    for c in standard_constraints(rows.selection()) {
         add(rows, c.table, c.name(), c.kind_names().1, c.deferral());
         if let ConstraintKind::Key(Some(index)) = c.kind {
             set!(rows; nulls_distinct = !index.nulls_not_distinct);
         }
     }
-    for (table, own, _) in not_null_checks(catalog) {
+    for (table, own, _) in not_null_checks(rows.selection()) {
         add(rows, table, &own, "CHECK", Deferral::NotDeferrable);
     }
 }
 
 fn check_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for c in standard_constraints(catalog) {
+    for c in standard_constraints(rows.selection()) {
         if let ConstraintKind::Check(check) = c.kind {
             let stored = condition(c.table, check);
             let text = deparse::expression(catalog, Some(c.table), &stored, false);
@@ -407,7 +417,7 @@ fn check_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
             name_beside(rows, catalog, "constraint", c.table, c.name());
         }
     }
-    for (table, own, column) in not_null_checks(catalog) {
+    for (table, own, column) in not_null_checks(rows.selection()) {
         row!(rows; check_clause = format!("{} IS NOT NULL", column.name));
         name_beside(rows, catalog, "constraint", table, &own);
     }
@@ -422,7 +432,9 @@ fn referenced<'a>(catalog: &'a Catalog, constraint: Constraint<'_>) -> Option<Co
 }
 
 fn key_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for c in standard_constraints(catalog).filter(|c| !matches!(c.kind, ConstraintKind::Check(_))) {
+    for c in standard_constraints(rows.selection())
+        .filter(|c| !matches!(c.kind, ConstraintKind::Check(_)))
+    {
         let unique = referenced(catalog, c).map(Constraint::columns);
         for (at, number) in c.columns().into_iter().enumerate() {
             row!(rows; column_name = column_name(c.table, number), ordinal_position = at + 1);
@@ -438,7 +450,7 @@ fn key_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn constraint_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for c in standard_constraints(catalog) {
+    for c in standard_constraints(rows.selection()) {
         let (table, numbers) = match c.kind {
             ConstraintKind::Foreign(key) => match catalog.table_by_oid(key.parent) {
                 Some(parent) => (&**parent, key.parent_columns.clone()),
@@ -455,7 +467,7 @@ fn constraint_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 fn referential_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for c in standard_constraints(catalog) {
+    for c in standard_constraints(rows.selection()) {
         let ConstraintKind::Foreign(key) = c.kind else {
             continue;
         };

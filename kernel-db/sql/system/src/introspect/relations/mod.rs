@@ -20,7 +20,12 @@ pub(super) mod triggers;
 pub(super) mod types;
 pub(super) mod user_types;
 
+use std::sync::Arc;
+
+use super::model::members;
 use super::rows::Rows;
+use super::search::{self, Selection};
+use cache::Whole;
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::{Catalog, KERNEL_SCHEMA, PG_CATALOG, Table, denied};
 use kernel_sql_engine::exec::ExecCtx;
@@ -38,6 +43,28 @@ const MONITORED: [&str; 5] = [
     "statements",
 ];
 
+/// The relations whose size does not grow with the objects of the schemas.
+const SMALL: [&str; 18] = [
+    "pg_am",
+    "pg_auth_members",
+    "pg_available_extension_versions",
+    "pg_available_extensions",
+    "pg_cast",
+    "pg_collation",
+    "pg_database",
+    "pg_db_role_setting",
+    "pg_default_acl",
+    "pg_extension",
+    "pg_group",
+    "pg_language",
+    "pg_namespace",
+    "pg_opclass",
+    "pg_shdescription",
+    "pg_tablespace",
+    "pg_ts_config",
+    "schemata",
+];
+
 /// The rows of a system relation.
 pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::SharedRows> {
     let mut catalog = ctx.acting_catalog();
@@ -45,7 +72,6 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::Shared
     if table.schema != KERNEL_SCHEMA {
         catalog = catalog.described_handle();
     }
-    let mut rows = Rows::new(&catalog, table)?;
     let from_catalog = match table.schema.as_str() {
         KERNEL_SCHEMA if MONITORED.contains(&&*table.name) && !catalog.may_monitor(ctx.role()) => {
             let error = denied(format!("permission denied for view {}", table.name));
@@ -55,22 +81,22 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::Shared
         KERNEL_SCHEMA => match kernel::source(&table.name) {
             None => {
                 let all = kernel_sql_engine::cluster::cluster(ctx)?.rows(&table.name)?;
-                return Ok(private::visible(&catalog, ctx.role(), table, all).into());
+                return Ok(Whole::shared(private::visible(
+                    &catalog,
+                    ctx.role(),
+                    table,
+                    all,
+                )));
             }
             source => source,
         },
-        PG_CATALOG => catalog_source(&table.name),
-        _ => information::source(&table.name),
+        _ => source(table),
     };
     if let Some(fill) = from_catalog {
-        for _ in catalog.schemas().flat_map(|s| catalog.children(s.meta.oid)) {
-            ctx.env.budget.step(STEPS_PER_OBJECT)?;
-        }
-        return cache::cached(&catalog, table.id, || {
-            fill(&mut rows, &catalog);
-            rows.finish()
-        });
+        return computed(&catalog, table, fill, ctx);
     }
+    let selection = Selection::all(&catalog);
+    let mut rows = Rows::new(&selection, table)?;
     match table.name.as_str() {
         "pg_locks" => activity::locks(&mut rows, ctx)?,
         "pg_roles" => roles::roles(&mut rows, &catalog, ctx.env.context.as_deref()),
@@ -88,11 +114,45 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::Shared
         // The others describe features that do not exist here, and have no rows.
         _ => {}
     }
-    rows.finish().map(Into::into)
+    rows.finish().map(Whole::shared)
+}
+
+/// All rows of a relation that depends on the catalogue alone.
+pub(super) fn computed(
+    catalog: &Arc<Catalog>,
+    table: &Table,
+    fill: Source,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<cache::SharedRows> {
+    cache::cached(catalog, table.id, || {
+        if !SMALL.contains(&table.name.as_str()) {
+            for _ in members(catalog) {
+                ctx.steps(STEPS_PER_OBJECT)?;
+            }
+        }
+        search::compute(&Selection::all(catalog), table, fill)
+    })
 }
 
 /// Fills a relation that depends on the catalogue alone.
-type Source = fn(&mut Rows<'_>, &Catalog);
+pub(super) type Source = fn(&mut Rows<'_>, &Catalog);
+
+/// Some for a relation of PostgreSQL's that depends on the catalogue alone.
+pub(super) fn source(table: &Table) -> Option<Source> {
+    match table.schema.as_str() {
+        _ if !table.is_system => None,
+        KERNEL_SCHEMA => None,
+        PG_CATALOG => catalog_source(&table.name),
+        _ => information::source(&table.name),
+    }
+}
+
+/// True for a catalogue table of a feature that does not exist here. Only views show the state of
+/// the session or of the nodes.
+pub(super) fn is_always_empty(table: &Table) -> bool {
+    let is_table = table.is_system && table.hidden_row_id;
+    is_table && table.schema == PG_CATALOG && source(table).is_none()
+}
 
 fn catalog_source(name: &str) -> Option<Source> {
     Some(match name {

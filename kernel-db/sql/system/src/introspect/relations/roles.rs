@@ -7,6 +7,7 @@ use sqlparser::ast::Expr;
 use super::super::oid::{self, Part};
 use super::super::privileges::acl_items;
 use super::super::rows::{Rows, row};
+use super::super::search::Selection;
 use super::super::{deparse, model};
 use kernel_base::context::Context;
 use kernel_sql_engine::bind::policy_condition;
@@ -126,8 +127,8 @@ pub(super) fn default_privileges(rows: &mut Rows<'_>, catalog: &Catalog) {
     }
 }
 
-fn all_policies(catalog: &Catalog) -> impl Iterator<Item = (&Table, &Policy)> {
-    catalog.tables().flat_map(|table| {
+fn policies_of<'a>(selection: &Selection<'a>) -> impl Iterator<Item = (&'a Table, &'a Policy)> {
+    selection.tables().flat_map(|table| {
         let policies = table.row_security.policies.iter();
         policies.map(move |policy| (&**table, policy))
     })
@@ -165,7 +166,7 @@ fn condition(table: &Table, text: Option<&String>) -> Option<String> {
 }
 
 pub(super) fn policies(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for (table, policy) in all_policies(catalog) {
+    for (table, policy) in policies_of(rows.selection()) {
         row!(rows;
             oid = oid::part(catalog, &table.meta, Part::policy(&policy.name)),
             polname = &policy.name,
@@ -180,7 +181,7 @@ pub(super) fn policies(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn policy_definitions(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for (table, policy) in all_policies(catalog) {
+    for (table, policy) in policies_of(rows.selection()) {
         let shown = |text: Option<&String>| {
             let text = condition(table, text)?;
             Some(deparse::expression(catalog, Some(table), &text, false))

@@ -11,7 +11,7 @@ use kernel_sql_engine::catalog::{
 
 pub(super) fn functions(rows: &mut Rows<'_>, catalog: &Catalog) {
     built_in::functions(rows);
-    for def in catalog.functions() {
+    for def in rows.selection().functions() {
         let options = &def.options;
         let settings: Vec<String> = options.settings.iter().map(|s| setting(s)).collect();
         row!(rows;

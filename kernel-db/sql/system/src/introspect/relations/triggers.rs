@@ -6,18 +6,20 @@ use super::super::definitions::table_name;
 use super::super::model::database_name;
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
+use super::super::search::Selection;
 use super::information::name;
 use kernel_sql_engine::catalog::{Catalog, Object, Table, Trigger, TriggerEvent};
 use kernel_sql_engine::functions::text_search::UpdateTrigger;
 use kernel_sql_types::Value;
 use kernel_sql_types::quote::quoted_identifier;
 
-/// Each trigger with its oid, and its table or the one that stands for its view.
-pub(in crate::introspect) fn all(catalog: &Catalog) -> Vec<(u32, Arc<Table>, Trigger)> {
-    let views = catalog.views().filter(|view| !view.triggers.is_empty());
+/// Each selected trigger with its oid, and its table or the one that stands for its view.
+pub(super) fn selected(selection: &Selection<'_>) -> Vec<(u32, Arc<Table>, Trigger)> {
+    let catalog = selection.catalog();
+    let views = selection.views().filter(|view| !view.triggers.is_empty());
     let views = views.map(|view| view.as_table(catalog));
     let mut found = Vec::new();
-    for table in catalog.tables().cloned().chain(views) {
+    for table in selection.tables().cloned().chain(views) {
         for trigger in &table.triggers {
             let own = oid::part(catalog, &table.meta, Part::trigger(&trigger.name));
             found.push((own, Arc::clone(&table), trigger.clone()));
@@ -27,7 +29,7 @@ pub(in crate::introspect) fn all(catalog: &Catalog) -> Vec<(u32, Arc<Table>, Tri
 }
 
 pub(super) fn triggers(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for (own, table, trigger) in &all(catalog) {
+    for (own, table, trigger) in &selected(rows.selection()) {
         let timing = if trigger.is_instead {
             64
         } else {
@@ -56,7 +58,7 @@ pub(super) fn triggers(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn information(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for (_, table, trigger) in &all(catalog) {
+    for (_, table, trigger) in &selected(rows.selection()) {
         let schema = catalog.schema_name(&table.meta);
         // The SQL standard has no triggers on TRUNCATE.
         for event in trigger
@@ -121,8 +123,11 @@ fn action(catalog: &Catalog, trigger: &Trigger) -> Option<String> {
 
 /// The CREATE TRIGGER statement of the trigger with this oid.
 pub(in crate::introspect) fn definition(catalog: &Catalog, oid: u32) -> Option<String> {
-    let all = all(catalog);
-    let (_, table, trigger) = all.iter().find(|(own, ..)| *own == oid)?;
+    let (owner, trigger) = by_oid(catalog, oid)?;
+    let table = &match owner {
+        Object::View(view) => view.as_table(catalog),
+        other => Arc::clone(other.as_table()?),
+    };
     let positions = trigger.columns.iter().filter_map(|n| table.position_of(*n));
     let columns: Vec<String> = positions
         .map(|at| quoted_identifier(&table.columns[at].name))
@@ -167,10 +172,19 @@ fn referencing(trigger: &Trigger) -> String {
 }
 
 pub(in crate::introspect) fn comment(catalog: &Catalog, oid: u32) -> Option<&str> {
-    let tables = catalog.tables().map(|own| (&own.meta, &own.triggers));
-    let views = catalog.views().map(|own| (&own.meta, &own.triggers));
-    tables.chain(views).find_map(|(meta, triggers)| {
-        let is_meant = |own: &&Trigger| oid::part(catalog, meta, Part::trigger(&own.name)) == oid;
-        triggers.iter().find(is_meant)?.comment.as_deref()
-    })
+    by_oid(catalog, oid)?.1.comment.as_deref()
+}
+
+/// The trigger with this oid, after its table or view.
+fn by_oid(catalog: &Catalog, oid: u32) -> Option<(&Object, &Trigger)> {
+    let (owner, part) = oid::part_of(catalog, oid)?;
+    let owner = catalog.object(owner)?;
+    let triggers = match owner {
+        Object::View(view) => &view.triggers,
+        other => &other.as_table()?.triggers,
+    };
+    let trigger = triggers
+        .iter()
+        .find(|own| Part::trigger(&own.name) == part)?;
+    Some((owner, trigger))
 }

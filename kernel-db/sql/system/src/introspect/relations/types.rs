@@ -122,11 +122,10 @@ pub(super) fn internal_name(catalog: &Catalog, data_type: DataType) -> String {
 pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
     super::super::pseudo_types::list(rows);
     super::super::system_row_types::list(rows, catalog);
-    let stored = catalog
-        .schemas()
-        .flat_map(|schema| catalog.children(schema.meta.oid))
-        .filter_map(Object::data_type);
+    let selection = rows.selection();
+    let stored = selection.members().filter_map(Object::data_type);
     for data_type in DataType::built_in()
+        .filter(|own| selection.has(own.oid(), own.internal_name()))
         .filter(|own| reg::type_by_oid(catalog, own.oid()).is_some())
         .chain(stored.flat_map(|own| [own, own.array_of()]))
     {
@@ -175,7 +174,7 @@ pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn enum_labels(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for def in catalog.enums() {
+    for def in rows.selection().members().filter_map(Object::as_enum) {
         for (order, label) in (1_u32..).zip(labels(def)) {
             row!(rows;
                 oid = oid::part(catalog, &def.meta, Part::label(label)),

@@ -1,6 +1,6 @@
 //! What the catalogue shows of domains and aggregates.
 
-use kernel_sql_engine::catalog::{Catalog, CheckDef, DomainDef, Support};
+use kernel_sql_engine::catalog::{Catalog, CheckDef, DomainDef, Object, Support};
 use kernel_sql_types::{DataType, Value};
 
 use super::super::model::namespace;
@@ -30,7 +30,7 @@ pub(super) fn domain(rows: &mut Rows<'_>, catalog: &Catalog, def: &DomainDef) {
 
 /// The domains' rows of `pg_constraint`.
 pub(super) fn constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for def in catalog.domains() {
+    for def in rows.selection().members().filter_map(Object::as_domain) {
         for check in &def.checks {
             row!(rows;
                 oid = oid::part(catalog, &def.meta, Part::check(&check.name)),
