@@ -327,7 +327,7 @@ impl Walk<'_> {
             let Some(mut rows_max) = self.cache(i, ctx).due() else {
                 return Ok(None);
             };
-            if ctx.store.has(Property::SharesLookups) {
+            if has_lookup && ctx.store.has(Property::SharesLookups) {
                 return Ok(None);
             }
             if is_first_try && large_joins::meets_whole_table(&self.steps[..=i], ctx)? {

@@ -82,7 +82,11 @@ impl Plain {
         let QueryBody::Select { project, .. } = &query.body else {
             return None;
         };
-        let from = query.plain_from().filter(|from| fits(from, steps, at))?;
+        let from = query.plain_from()?;
+        let is_open = at == 0 && query.view.is_none() && expands_system_relation(&from);
+        if !(fits(&from, steps, at) || is_open && steps.len() + from.steps.len() <= TABLES_MAX) {
+            return None;
+        }
         let mut is_correlated = false;
         query.outside(1, &mut |_, _| is_correlated = true);
         if is_correlated || query.distinct || query.calls_volatile() {
@@ -115,7 +119,8 @@ impl Plain {
     /// has a subquery or a call.
     fn keeps_rows_hidden(&self, reader: &Unplanned) -> bool {
         let is_own = |condition: &Expr| Reads::of(condition, self.offset).is_own();
-        if self.from.steps.len() == 1 && self.from.conditions.iter().all(is_own) {
+        let is_one_table = self.from.steps.len() == 1 && self.from.conditions.iter().all(is_own);
+        if is_one_table || expands_system_relation(&self.from) {
             return true;
         }
         let value = |place| self.column(place).cloned();
@@ -213,6 +218,17 @@ fn fits(inner: &Unplanned, steps: &[Step], at: usize) -> bool {
         && (at == 0 || later.is_empty())
         && later.iter().all(is_chained)
         && steps.len() + later.len() <= TABLES_MAX
+}
+
+/// True for a FROM such as `pg_index, unnest(indkey)` without conditions. Once it is merged, the
+/// reader's joins can give the relation its keys.
+fn expands_system_relation(from: &Unplanned) -> bool {
+    let is_call = |step: &Step| {
+        matches!(step.source, Source::Functions { .. }) && step.kind == JoinKind::Inner
+    };
+    from.conditions.is_empty()
+        && matches!(&from.steps[..], [first, calls @ ..]
+            if matches!(first.source, Source::System { .. }) && calls.iter().all(is_call))
 }
 
 /// True if it passes no value of the row to anything but a comparison. `value` gives the expression
