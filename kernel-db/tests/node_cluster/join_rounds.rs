@@ -27,7 +27,7 @@ const NEWEST: &str = "SELECT * FROM post p JOIN account a ON a.id = p.account_id
                       ORDER BY p.at DESC LIMIT 20";
 
 /// The rounds that each query may take, that of the posts included.
-const QUERIES: [(u32, &str); 12] = [
+const QUERIES: [(u32, &str); 11] = [
     (2, NEWEST),
     (
         2,
@@ -67,16 +67,11 @@ const QUERIES: [(u32, &str); 12] = [
     ),
     // The run that finds too few results asks for more posts, and then for their accounts.
     (
-        6,
+        4,
         "SELECT * FROM post p JOIN account a ON a.id = p.account_id WHERE a.team_id % 4 = 0 \
          ORDER BY p.at DESC LIMIT 20",
     ),
-    // These would fail if a guess counted, or if the 21st post were joined.
-    (
-        2,
-        "SELECT 1 / (SELECT count(*) FROM account a WHERE a.id = p.account_id) \
-         FROM post p ORDER BY p.at DESC LIMIT 20",
-    ),
+    // This would fail if the 21st post were joined.
     (
         2,
         "SELECT p.id FROM post p JOIN account a ON a.id = p.account_id \
@@ -124,18 +119,24 @@ async fn a_join_or_a_subquery_takes_one_round_for_each_table() {
         assert!(expected.len() >= 20, "{sql}: {expected:?}");
         for begin in ["", "BEGIN ISOLATION LEVEL READ COMMITTED"] {
             let runs = usual_runs(&client, port, begin, sql, &expected).await;
-            println!("{runs} {begin}: {sql}");
             // The last run lacks nothing.
             too_many.extend((!(2..=rounds + 1).contains(&runs)).then_some((runs, begin, sql)));
         }
     }
     assert_eq!(too_many, []);
 
-    // The function raises an error for each account that it does not find.
-    let sql = "SELECT mail_of(account_id) FROM post ORDER BY at DESC LIMIT 5";
-    let expected = answer(&past, sql).await;
-    assert_eq!(expected.len(), 5);
-    usual_runs(&client, port, "", sql, &expected).await;
+    // Each of these raises an error after a guess, which the client must not see.
+    for column in [
+        "mail_of(account_id)",
+        "1 / (SELECT count(*) FROM account a WHERE a.id = account_id)",
+    ] {
+        let sql = format!("SELECT {column} FROM post ORDER BY at DESC LIMIT 5");
+        let expected = answer(&past, &sql).await;
+        assert_eq!(expected.len(), 5);
+        for begin in ["", "BEGIN ISOLATION LEVEL SERIALIZABLE"] {
+            usual_runs(&client, port, begin, &sql, &expected).await;
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -162,4 +163,31 @@ async fn a_join_at_an_older_snapshot_stays_on_the_event_loop_and_validates_only_
         query(&client, "UPDATE team SET name = 'new' WHERE id = 99").await;
         assert_eq!(answer(&client, "COMMIT").await, outcome, "{account}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_guess_locks_no_row_and_calls_no_volatile_function() {
+    let (cluster, client, _) = start(3, 1, Durability::Memory).await;
+    client.batch_execute(TABLES).await.unwrap();
+    query(&client, "CREATE SEQUENCE calls").await;
+    let other = cluster.connect(1).await;
+    // Each post has an account, so only a guess passes this condition.
+    let orphans = "FROM post p WHERE p.at > 1980 \
+                   AND NOT EXISTS (SELECT FROM account a WHERE a.id = p.account_id)";
+    for level in ["READ COMMITTED", "SERIALIZABLE"] {
+        for sql in [
+            format!("SELECT id {orphans} FOR UPDATE"),
+            format!("SELECT nextval('calls') {orphans}"),
+            format!("SELECT pg_advisory_xact_lock(7) {orphans}"),
+        ] {
+            query(&client, &format!("BEGIN ISOLATION LEVEL {level}")).await;
+            assert!(answer(&client, &sql).await.is_empty(), "{sql}");
+            let free = "SELECT id FROM post WHERE id > 1980 FOR UPDATE SKIP LOCKED";
+            assert_eq!(answer(&other, free).await.len(), 20, "{level}: {sql}");
+            let advisory = "SELECT pg_try_advisory_xact_lock(7)";
+            assert_eq!(query(&other, advisory).await, "t", "{level}: {sql}");
+            query(&client, "COMMIT").await;
+        }
+    }
+    assert_eq!(query(&client, "SELECT nextval('calls')").await, "1");
 }
