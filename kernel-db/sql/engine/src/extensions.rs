@@ -9,13 +9,13 @@ use std::sync::{Arc, OnceLock};
 use sqlparser::ast::CreateFunction;
 
 use crate::catalog::{Catalog, FunctionDef, NameScope, Procedure, Table};
+use crate::exec::ExecCtx;
 use crate::exec::batches::BatchExtension;
 use crate::exec::branch::OwnObjects;
-use crate::exec::{ExecCtx, Frame};
+use crate::exec::steps::SystemSearch;
 use crate::functions::overload::Overload;
 use crate::functions::set::{Resolver, Rows};
 use crate::functions::{self, Lookup};
-use crate::plan::Step;
 use crate::prepare::ParamScope;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
@@ -78,16 +78,6 @@ pub(crate) fn merge_objects(
         scope: Arc::clone(ctx.acting_catalog().scope()),
     };
     plan.run(ctx, &[]).map(drop)
-}
-
-/// A request for the rows of a system relation that may match one row of the steps before it.
-pub struct SystemSearch<'a> {
-    /// The relation's step, and the later ones.
-    pub steps: &'a [Step],
-    pub frame: Frame<'a>,
-    pub catalog: &'a Arc<Catalog>,
-    /// From time to time: the steps that the earlier searches of this step have cost.
-    pub spent: Option<u64>,
 }
 
 /// Implemented by `kernel-sql-system`.

@@ -16,6 +16,7 @@ use crate::plan::{Each, Source, Step};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{LookAhead, Property, StoreMode};
 use large_joins::{BATCHED_FROM_ROWS, Waiting};
+pub use system_search::SystemSearch;
 
 /// With more rows in a later step, the first table is scanned and not looked up by their keys.
 const JOINED_KEYS_MAX: usize = 10_000;

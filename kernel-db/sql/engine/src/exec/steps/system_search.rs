@@ -6,10 +6,21 @@ use std::sync::Arc;
 
 use super::{RowSink, Walk};
 use crate::Value;
-use crate::exec::ExecCtx;
-use crate::extensions::{SystemSearch, system};
-use crate::plan::Source;
+use crate::catalog::Catalog;
+use crate::exec::{ExecCtx, Frame};
+use crate::extensions::system;
+use crate::plan::{Source, Step};
 use kernel_base::error::Result;
+
+/// A request for the rows of a system relation that may match one row of the steps before it.
+pub struct SystemSearch<'a> {
+    /// The relation's step, and the later ones.
+    pub steps: &'a [Step],
+    pub frame: Frame<'a>,
+    pub catalog: &'a Arc<Catalog>,
+    /// From time to time: the steps that the earlier searches of this step have cost.
+    pub spent: Option<u64>,
+}
 
 impl Walk<'_> {
     /// The rows of step `i` that may match `prefix`. None if the step must read all its rows.

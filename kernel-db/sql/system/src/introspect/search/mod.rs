@@ -24,7 +24,7 @@ use super::rows::Rows;
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::{Catalog, Table};
 use kernel_sql_engine::exec::ExecCtx;
-use kernel_sql_engine::extensions::SystemSearch;
+use kernel_sql_engine::exec::steps::SystemSearch;
 use kernel_sql_types::Value;
 use path::Path;
 use selection::Keys;
