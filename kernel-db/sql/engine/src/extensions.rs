@@ -12,6 +12,7 @@ use crate::catalog::{Catalog, FunctionDef, NameScope, Procedure, Table};
 use crate::exec::ExecCtx;
 use crate::exec::batches::BatchExtension;
 use crate::exec::branch::OwnObjects;
+use crate::exec::steps::SystemSearch;
 use crate::functions::overload::Overload;
 use crate::functions::set::{Resolver, Rows};
 use crate::functions::{self, Lookup};
@@ -89,6 +90,14 @@ pub trait SystemExtension: Sync {
 
     /// The rows of a relation that `catalog/system.txt` lists.
     fn rows(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Rows>;
+
+    /// Some rows of such a relation, among them all that contribute to the join. None if the
+    /// conditions name no objects, or if all rows cost less than further searches.
+    fn search(
+        &self,
+        search: &SystemSearch<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Vec<Vec<Value>>>>;
 
     /// Evaluates a function that asks the nodes or uses a sequence. No argument is NULL.
     fn call(&self, lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value>;
