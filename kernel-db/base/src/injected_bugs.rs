@@ -78,6 +78,12 @@ pub enum InjectedBug {
     ApplyOvertakes,
     /// A standing call that stores no response sends its result before the commit (I4).
     UnstoredResultEarly,
+    /// The leader counts the entries that it holds back for a late follower as acknowledged.
+    HeldEntriesCounted,
+    /// A late follower gets votes although it lacks the last entries of its term.
+    LateFollowerElected,
+    /// After a clean stop, a voter takes every candidate for the leader that it has promised.
+    AnyoneLedLast,
     /// A follower votes while the leader's lease still counts on it. Was a bug once.
     VoteInsideLease,
     /// Deadlock detection follows no wait from one partition into another.
@@ -151,7 +157,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 56] = [
+    pub const ALL: [(&'static str, InjectedBug); 59] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -187,6 +193,9 @@ impl InjectedBug {
         ("applied-unwritten", Self::AppliedUnwritten),
         ("apply-overtakes", Self::ApplyOvertakes),
         ("unstored-result-early", Self::UnstoredResultEarly),
+        ("held-entries-counted", Self::HeldEntriesCounted),
+        ("late-follower-elected", Self::LateFollowerElected),
+        ("anyone-led-last", Self::AnyoneLedLast),
         ("vote-inside-lease", Self::VoteInsideLease),
         ("local-deadlocks-only", Self::LocalDeadlocksOnly),
         ("abandoned-wait-kept", Self::AbandonedWaitKept),

@@ -1,6 +1,6 @@
 //! The state that all event loops of a node share with each other and with its threads.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 
 use crossbeam::utils::CachePadded;
@@ -34,6 +34,8 @@ pub struct Shared {
     pub changes: Arc<ChangeBuffer>,
     pub journal_indexes: Arc<TermIndexes>,
     pub restart: Restart,
+    /// The node has begun to stop, and wants no further leadership.
+    pub is_stopping: AtomicBool,
     pub problems: Arc<Problems>,
     pub memory_uses: Uses,
 }
@@ -56,6 +58,7 @@ impl Shared {
             changes: Arc::new(ChangeBuffer::new(config.backup_buffer_bytes as usize)),
             journal_indexes: Arc::default(),
             restart: Restart::default(),
+            is_stopping: AtomicBool::new(false),
             problems: Arc::default(),
             memory_uses: Uses::default(),
         }

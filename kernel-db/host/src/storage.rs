@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::disk::datadir::DataDir;
+use crate::disk::last_leaders::{self, LastLeaders};
 use crate::peers::placement::Placement;
 use crate::peers::versions::StoredVersions;
 use crate::peers::{NodeLinks, Peers};
@@ -37,6 +38,7 @@ pub struct Storage {
     /// The node starts from the configured topology, and creates the replicas that it names.
     founds: bool,
     tail_lost: bool,
+    last_leaders: LastLeaders,
 }
 
 /// Opens the log store. Tests pass one whose disk they can break.
@@ -82,6 +84,7 @@ pub fn open(config: &NodeConfig, dir: &DataDir, open_log: OpenLog<'_>) -> Result
         disk: dir.disk,
         founds,
         tail_lost,
+        last_leaders: last_leaders::take(dir.path()),
     })
 }
 
@@ -232,6 +235,7 @@ impl Storage {
         crate::steady_time::note_stored(&store.meta());
         let replica_config = ReplicaConfig {
             unsent: Arc::clone(&self.node.unsent),
+            last_leader: self.last_leaders.get(&group).copied(),
             ..replica_config(config, group, voters, self.tail_lost)
         };
         Replica::new(replica_config, Arc::clone(store), Arc::clone(log))
@@ -354,6 +358,7 @@ fn replica_config(
         election_ticks: config.election_ticks as usize,
         heartbeat_ticks: config.heartbeat_ticks as usize,
         shares_heartbeats: heartbeat::can_be_shared(config.heartbeat_ticks, config.election_ticks),
+        sends_in_bulk: true,
         run_limit_steps: config.run_limit_steps,
         result_bytes_max: config.result_bytes_max,
         write_set_bytes_max: config.write_set_bytes_max as usize,

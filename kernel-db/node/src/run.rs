@@ -4,6 +4,7 @@ use std::future::Future;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -17,6 +18,7 @@ use crate::samples::{self, sampler};
 use crate::{NodeConfig, Preflight, Stopped, do_without_huge_pages};
 use kernel_base::error::{Error, Result};
 use kernel_host::disk::datadir::DataDir;
+use kernel_host::disk::last_leaders;
 use kernel_host::monitor::Recorder;
 use kernel_host::monitor::logging;
 use kernel_host::monitor::metrics::Metrics;
@@ -161,6 +163,7 @@ async fn node(
     tracing::info!(node = own.id, sql = %own.sql, peer = %own.peer, cores, "node started");
     let stopped = until_stopped(shutdown, loops.node.restart.due.clone()).await?;
     tracing::info!("stopping");
+    loops.node.is_stopping.store(true, Ordering::Relaxed);
     stop.cancel();
     recorder.stop().await;
     if stop_loops(&loops, dir.path()).await? {
@@ -215,14 +218,15 @@ async fn stop_loops(loops: &Loops, data_dir: &Path) -> Result<bool> {
         .await;
     let stop = |running: Rc<RunningLoop>| {
         running.stop();
-        std::future::ready(())
+        std::future::ready(running.leaders())
     };
-    loops.ask_each(all(), stop).await;
+    let leaders = loops.ask_each(all(), stop).await;
     let flushed = loops
         .ask_each(all(), |running: Rc<RunningLoop>| running.flush())
         .await;
     flushed.into_iter().collect::<Result<()>>()?;
     loops.node.changes.save(data_dir);
+    last_leaders::save(data_dir, &leaders.into_iter().flatten().collect());
     Ok(!complete.contains(&false))
 }
 

@@ -22,12 +22,14 @@ use crate::parts::Parts;
 use crate::peers::arrivals::Arrivals;
 use crate::peers::server::{Calls, PeerServer};
 use kernel_base::error::{Error, Result};
+use kernel_host::disk::last_leaders::LastLeaders;
 use kernel_host::disk::threads::panicked;
 use kernel_host::peers::Peers;
 use kernel_host::process::fatal;
 use kernel_host::process::shorten_slices;
 use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_pg_server::{self as pg, Backend};
+use kernel_replication::partition::LastLeader;
 use kernel_storage::StateStore;
 
 /// The parts of a running loop. The task that serves its jobs keeps them alive.
@@ -127,6 +129,23 @@ impl RunningLoop {
         self.turns.abort();
         self.peers.stop();
         self.event_loop.stop();
+    }
+
+    /// The leaders that the loop's replicas know.
+    pub fn leaders(&self) -> LastLeaders {
+        let leader_of = |group: &u32| {
+            let role = self.event_loop.role(*group)?;
+            let last = LastLeader {
+                term: role.term,
+                node: role.leader?,
+            };
+            Some((*group, last))
+        };
+        self.event_loop
+            .groups()
+            .keys()
+            .filter_map(leader_of)
+            .collect()
     }
 
     /// Flushes the state stores, so that the next start has no log to apply.

@@ -7,7 +7,9 @@ use crate::log::{self, Log};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::apply::{self, AppliedReport, ApplyJob};
 use kernel_replication::partition::apply_queue::{ApplyQueue, Step};
-use kernel_replication::partition::{Durability, Input, Now, Output, Replica, ReplicaConfig};
+use kernel_replication::partition::{
+    Durability, Input, LastLeader, Now, Output, Replica, ReplicaConfig,
+};
 use kernel_storage::memory::MemState;
 use kernel_storage::{Checkpoint, LogStore, LogWrite, StateStore};
 
@@ -189,6 +191,17 @@ impl Member {
         self.unapplied = ApplyQueue::new(self.config.injected);
         self.config.voters.clear();
         self.start()
+    }
+
+    /// As a clean stop records the leader.
+    pub fn remember_leader(&mut self) {
+        let status = self.replica.as_ref().map(Replica::status);
+        self.config.last_leader = status.and_then(|status| {
+            Some(LastLeader {
+                term: status.term,
+                node: status.leader?,
+            })
+        });
     }
 
     /// The replica is gone, and what was not flushed of its state; with `tail_lost` it must not vote before it has caught up.

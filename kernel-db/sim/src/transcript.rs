@@ -14,6 +14,7 @@ pub fn input(input: &Input) -> String {
     match input {
         Input::Tick => "tick".into(),
         Input::SkippedTick => "skipped tick".into(),
+        Input::SendHeld => "send held appends".into(),
         Input::Message(m) => format!("receive {}", message(m)),
         Input::Persisted { token } => format!("persisted {token}"),
         Input::Applied(report) => format!("applied {} durable {}", report.index, report.durable),

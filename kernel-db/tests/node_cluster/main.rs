@@ -47,6 +47,7 @@ mod quotas;
 mod read_only;
 mod rebuild;
 mod relocks;
+mod replication;
 mod request_owners;
 mod retries;
 mod roles;

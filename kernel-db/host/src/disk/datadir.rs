@@ -2,7 +2,8 @@
 //!
 //! `LOCK` is held for the life of the process; `NODE` names whose directory it is; `TOPOLOGY` is the newest list of nodes
 //! heard of; `PROTOCOL` has the protocol versions; `EVENTS` holds the rows of `dbos.events`. Between a clean stop
-//! and the next start, `CHANGES` holds what a continuous backup has not stored yet.
+//! and the next start, `CHANGES` holds what a continuous backup has not stored yet, and
+//! `LEADERS` names the leaders.
 //! Below it: `log/` (the log of all groups) and `state/<group>/` (one store per replica).
 
 use std::fs::{File, OpenOptions, TryLockError};

@@ -1,10 +1,15 @@
-//! What a node says of itself in the response to a ping: the state of its disk, and whom it reaches.
+//! What a node says of itself in the response to a ping: the state of its disk, whom it reaches,
+//! and whether it is stopping.
+
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::join_all;
 use prost::Message;
 
-use super::Peers;
+use super::{OnLoss, Peers};
 use crate::disk::stalls::DiskState;
+use crate::protocol::{Ping, answer, call};
 
 #[derive(Message)]
 pub(super) struct Pong {
@@ -14,6 +19,8 @@ pub(super) struct Pong {
     /// The nodes that it has a direct connection to.
     #[prost(uint64, repeated, tag = "2")]
     pub reaches: Vec<u64>,
+    #[prost(bool, tag = "3")]
+    is_stopping: bool,
 }
 
 impl Pong {
@@ -25,12 +32,13 @@ impl Pong {
 }
 
 impl Peers {
-    pub fn pong(&self, disk: DiskState) -> Bytes {
+    pub fn pong(&self, disk: DiskState, is_stopping: bool) -> Bytes {
         let links = self.links.borrow();
         let direct = links.values().filter(|link| link.is_direct());
         let pong = Pong {
             disk: Some(disk as u32),
             reaches: direct.map(|link| link.node).collect(),
+            is_stopping,
         };
         pong.encode_to_vec().into()
     }
@@ -45,6 +53,24 @@ impl Peers {
 
     /// True if `node` would accept a leadership.
     pub fn may_lead(&self, node: u64) -> bool {
-        self.connected(node) && self.disk_of(node) != Some(DiskState::Stalled)
+        let stays = self
+            .link(node)
+            .is_some_and(|link| !link.pong.borrow().is_stopping);
+        stays && self.connected(node) && self.disk_of(node) != Some(DiskState::Stalled)
+    }
+
+    /// Pings all peers now, and waits for their responses for at most `timeout`.
+    pub async fn refresh_pongs(&self, timeout: Duration) {
+        let refresh = async |node| {
+            let response = self.call(node, call::Body::Ping(Ping::default()), OnLoss::Retry);
+            if let Ok(Ok(answer::Body::Reply(pong))) = response.await
+                && let Some(link) = self.link(node)
+            {
+                link.pong.borrow_mut().update(&pong);
+            }
+        };
+        let all = join_all(self.nodes().into_iter().map(refresh));
+        // A silent peer keeps its last response.
+        let _ = tokio::time::timeout(timeout, all).await;
     }
 }

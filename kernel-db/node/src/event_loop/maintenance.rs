@@ -46,6 +46,12 @@ const EARLY_FLUSH_DIVISOR: u32 = 20;
 const EARLY_FLUSH_MIN: Duration = Duration::from_secs(30);
 /// For the others to take over when this node stops.
 const HAND_OVER: Duration = Duration::from_millis(600);
+/// Nodes that are stopped together get their signals within this time.
+const SIGNALS_APART: Duration = Duration::from_millis(20);
+/// For the peers to say whether they stop too.
+const PONG_TIMEOUT: Duration = Duration::from_millis(100);
+/// How often a node that starts repeats its pre-votes.
+const CAMPAIGNS_PER_TICK: u32 = 5;
 
 /// See the module's documentation.
 pub struct Maintenance {
@@ -131,10 +137,8 @@ impl Maintenance {
     /// Everything else, for ever.
     pub async fn run(self: Rc<Self>) {
         let (config, event_loop) = (Rc::clone(&self.config), Rc::clone(&self.event_loop));
-        let periodic = async {
-            self.bootstrap().await;
-            futures::future::join3(self.look(), self.flush(), self.recover()).await
-        };
+        let periodic =
+            futures::future::join4(self.bootstrap(), self.look(), self.flush(), self.recover());
         futures::future::join(super::partial_failures::watch(config, event_loop), periodic).await;
     }
 
@@ -184,32 +188,37 @@ impl Maintenance {
         }
     }
 
-    /// Preferred leaders campaign as soon as a majority can be reached, so that a new cluster need not wait for an
-    /// election timeout.
+    /// A group's preferred leader campaigns as soon as it reaches a majority, and so does the node
+    /// that led before a clean stop. A cluster that starts thus waits for no election timeout. After
+    /// a crash, the campaigns succeed when the voters' silence has ended.
     async fn bootstrap(&self) {
-        let patience = Duration::from_millis(self.config.tick_ms * self.config.election_ticks);
-        let until = Instant::now() + patience;
+        let tick = Duration::from_millis(self.config.tick_ms);
+        let until = Instant::now() + 2 * tick * self.config.election_ticks as u32;
+        let own = self.config.node_id;
+        let is_reached = |node: &&u64| **node == own || self.peers.connected(**node);
+        let mut had_leader = BTreeSet::new();
         while Instant::now() < until {
             let mut waiting = false;
-            for &group in self.event_loop.groups().keys() {
-                let voters = self.placement.voters(group);
-                let leaderless = self
-                    .event_loop
-                    .role(group)
-                    .is_some_and(|r| r.leader.is_none());
-                if voters.first() != Some(&self.config.node_id) || !leaderless {
+            for (&number, group) in self.event_loop.groups().iter() {
+                let voters = self.placement.voters(number);
+                let replica = group.replica.borrow();
+                if group.role.get().leader.is_some() {
+                    had_leader.insert(number);
+                }
+                let is_first = voters.first() == Some(&own) || replica.has_led_last(own);
+                if !is_first || had_leader.contains(&number) {
                     continue;
                 }
                 waiting = true;
-                let here = |n: &&u64| **n == self.config.node_id || self.peers.connected(**n);
-                if voters.iter().filter(here).count() * 2 > voters.len() {
-                    self.event_loop.send(group, Input::Campaign);
+                let has_majority = voters.iter().filter(is_reached).count() * 2 > voters.len();
+                if has_majority && !replica.awaits_votes() {
+                    self.event_loop.send(number, Input::Campaign);
                 }
             }
             if !waiting {
                 return;
             }
-            tokio::time::sleep(Duration::from_millis(self.config.tick_ms)).await;
+            tokio::time::sleep(tick / CAMPAIGNS_PER_TICK).await;
         }
     }
 
@@ -486,7 +495,12 @@ fn caught_up(status: &ReplicaStatus, node: u64) -> bool {
 }
 
 /// Gives away what is led from here, so that the cluster need not wait for an election when this node stops.
+/// A peer that stops too gets nothing. When a whole cluster stops, its leaders thus stay in place for the next start.
 pub async fn hand_over(event_loop: &Rc<EventLoop>, peers: &Rc<Peers>) {
+    if !peers.nodes().is_empty() {
+        tokio::time::sleep(SIGNALS_APART).await;
+        peers.refresh_pongs(PONG_TIMEOUT).await;
+    }
     let until = Instant::now() + HAND_OVER;
     let term = |group| Some(event_loop.status(group)?.term);
     let began: BTreeMap<u32, Option<u64>> =

@@ -8,6 +8,7 @@ mod applies;
 mod backlog;
 pub mod busy_poll;
 mod handback;
+mod held_appends;
 mod in_place;
 mod last_commits;
 pub mod loops;
@@ -131,6 +132,7 @@ pub struct EventLoop {
     /// What replicas want in the log, until the end of their step.
     writes: RefCell<Vec<WriteJob>>,
     postponed: postponed::Postponed,
+    held_appends: held_appends::HeldAppends,
     log: Arc<dyn LogStore>,
     peers: Rc<Peers>,
     clock: Rc<NodeClock>,
@@ -178,6 +180,7 @@ impl EventLoop {
             threads: RefCell::new(threads),
             writes: RefCell::default(),
             postponed: postponed::Postponed::default(),
+            held_appends: held_appends::HeldAppends::default(),
             clock: peers.clock(),
             peers,
             placement,

@@ -64,6 +64,7 @@ impl EventLoop {
                 self.step(number, group, now, Input::Flush, out);
             }
         }
+        self.note_held_appends(number, group);
         let has_writes = postponed
             .writes
             .borrow()
@@ -101,7 +102,10 @@ impl EventLoop {
             }
             self.threads.borrow().postpone(jobs);
         }
-        self.set_postponed_timer();
+        let appends_due = self.send_held_appends(out);
+        if let Some(deadline) = postponed.deadline().into_iter().chain(appends_due).min() {
+            self.start_turn_at(deadline);
+        }
     }
 
     fn log_may_wait(&self, number: u32) -> bool {
@@ -118,6 +122,7 @@ impl EventLoop {
                 self.postponed.batches.borrow_mut().push((number, deadline));
             } else if let Some(group) = self.group(number) {
                 self.step(number, &group, self.now(), Input::Flush, out);
+                self.note_held_appends(number, &group);
             }
         }
         self.postponed.writes.borrow_mut().clear();
@@ -128,10 +133,8 @@ impl EventLoop {
     }
 
     /// The timer only starts a turn, which sets the next one.
-    fn set_postponed_timer(&self) {
-        if let Some(deadline) = self.postponed.deadline()
-            && self.postponed.timer.get().is_none_or(|set| deadline < set)
-        {
+    fn start_turn_at(&self, deadline: Instant) {
+        if self.postponed.timer.get().is_none_or(|set| deadline < set) {
             self.postponed.timer.set(Some(deadline));
             let this = self.this.clone();
             spawn_local(async move {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -118,7 +118,10 @@ impl Parts {
 
     fn pong(&self) -> Response {
         let disk = self.cluster.event_loop.disk_watch().state();
-        respond(std::future::ready(Ok(self.cluster.peers.pong(disk))))
+        let node = &self.cluster.event_loop.loops().node;
+        let is_stopping = node.is_stopping.load(Ordering::Relaxed);
+        let pong = self.cluster.peers.pong(disk, is_stopping);
+        respond(std::future::ready(Ok(pong)))
     }
 
     fn digest(&self, request: Scrub) -> Response {

@@ -56,7 +56,7 @@ pub(crate) use overlay::view::span_read;
 pub use overlay::{Overlay, OverlayLimits, OverlayStats};
 pub use pipelines::Place;
 pub use replica::{
-    Durability, FollowerStatus, Input, MemberChange, MemoryUse, Now, Output, Replica,
+    Durability, FollowerStatus, Input, LastLeader, MemberChange, MemoryUse, Now, Output, Replica,
     ReplicaConfig, ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,
 };
 pub use sessions::{WINDOW as REQUEST_WINDOW, decode_outcome, encode_outcome, encode_outcome_for};

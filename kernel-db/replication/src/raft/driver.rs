@@ -79,6 +79,7 @@ pub struct Driver {
     /// See [`Self::take_echoed_time`].
     echoed_us: Option<u64>,
     paced: Vec<pacing::Paced>,
+    bulk: bulk::Bulk,
     /// See [`Self::stand_aside`].
     is_aside: bool,
 }
@@ -144,6 +145,7 @@ impl Driver {
             echoes: Echoes::default(),
             echoed_us: None,
             paced: Vec::new(),
+            bulk: bulk::Bulk::default(),
             is_aside: false,
             config,
             no_vote_before,
@@ -347,6 +349,7 @@ impl Driver {
         while self.installing.is_none() && self.pace() {
             self.drain_readies(effects);
         }
+        self.send_held(effects);
         if !self.said.is_empty() {
             effects.push(Effect::Send(std::mem::take(&mut self.said)));
         }
@@ -363,6 +366,7 @@ impl Driver {
             }
             let mut messages = ready.take_messages();
             messages.retain(inputs::is_well_formed);
+            let messages = self.hold_back(messages);
             if !messages.is_empty() {
                 effects.push(Effect::Send(messages));
             }
@@ -568,6 +572,7 @@ fn encode_members(conf: &ConfState) -> bytes::Bytes {
 }
 
 mod answers;
+mod bulk;
 mod inputs;
 mod pacing;
 mod quiet;

@@ -17,6 +17,8 @@ pub struct DriverConfig {
     pub heartbeat_ticks: usize,
     /// See `ReplicaConfig::shares_heartbeats`.
     pub shares_heartbeats: bool,
+    /// See `ReplicaConfig::sends_in_bulk`.
+    pub sends_in_bulk: bool,
     /// See `ReplicaConfig::in_flight_bytes_max`.
     pub in_flight_bytes_max: u64,
     /// Bytes of written entries that stay in memory for followers that lag a little.

@@ -9,7 +9,7 @@
 //! The promise is measured by the clock, because ticks that were delayed arrive close together. It
 //! lasts one tick less than the shortest election timeout, so it has ended when the first
 //! follower campaigns after a leader failure. It is not persisted: a restarted voter stays silent
-//! for an election timeout instead.
+//! for an election timeout instead (`partition/replica/silence.rs`).
 
 use raft::CAMPAIGN_TRANSFER;
 use raft::eraftpb::{Message, MessageType};

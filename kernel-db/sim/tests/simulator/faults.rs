@@ -38,6 +38,10 @@ impl World {
             self.stall_links_to(node);
             return Ok(());
         }
+        let stops = self.plan.stop_permille();
+        if stops > 0 && self.rng.permille(stops) {
+            return self.stop_nodes();
+        }
         if self.plan.stalls_disks() && self.rng.permille(200) {
             self.stall_disk(node);
             return Ok(());
@@ -253,6 +257,7 @@ impl World {
             let place = self.node(node);
             place.write_free = now;
             place.apply_free.fill(now);
+            self.campaign_again(node)?;
         }
         Ok(())
     }

@@ -22,6 +22,7 @@
 //! * `branches`: branches and merges beside writers.
 //! * `absences`: nodes that stay away, and zones.
 //! * `disk_stalls`: disks that stop, and replicas that stand aside.
+//! * `late_followers`: appends that leave in bulk. `clean_stops`: elections after a quick restart.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
 //! Tests named `quick_*` take a few seconds in all. Tests named `long_*` search hundreds of seeds,
@@ -33,11 +34,13 @@ mod absences;
 mod applies;
 mod branches;
 mod check;
+mod clean_stops;
 mod clients;
 mod disk_stalls;
 mod faults;
 mod gateway;
 mod kept;
+mod late_followers;
 mod load;
 mod loops;
 mod machine;

@@ -244,6 +244,26 @@ impl Plan {
             && heartbeat::can_be_shared(HEARTBEAT_TICKS, self.election_ticks as u64)
     }
 
+    /// Late followers get their entries in bulk, in two ordinary runs of three.
+    fn sends_in_bulk(&self) -> bool {
+        self.sought
+            .map_or(!(self.fault_seed / 10).is_multiple_of(3), |bug| {
+                matches!(
+                    bug,
+                    InjectedBug::HeldEntriesCounted | InjectedBug::LateFollowerElected
+                )
+            })
+    }
+
+    /// Thousandths of faults that are replaced by a clean stop of most nodes.
+    pub fn stop_permille(&self) -> u64 {
+        match self.sought {
+            Some(InjectedBug::AnyoneLedLast) => 400,
+            None if self.fault_seed / 10 % 3 == 2 => 100,
+            _ => 0,
+        }
+    }
+
     /// An idle node sleeps through every other tick.
     pub fn skips_ticks(&self) -> bool {
         self.sought.is_none() && self.has_lulls()
@@ -457,6 +477,7 @@ impl Plan {
             election_ticks: self.election_ticks,
             heartbeat_ticks: HEARTBEAT_TICKS as usize,
             shares_heartbeats: self.shares_heartbeats(),
+            sends_in_bulk: self.sends_in_bulk(),
             batch_bytes_max: 4_000,
             in_flight_bytes_max: self.in_flight_bytes_max(),
             lock_limits: self.escalates().then(|| LockLimits::of(0)),

@@ -16,7 +16,7 @@ use super::world::{Failure, Lines, Summary, run};
 use kernel_base::injected_bugs::InjectedBug;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
-const EXPECTED: [&str; 47] = [
+const EXPECTED: [&str; 48] = [
     "acknowledged",
     "calls in place",
     "conflicts",
@@ -64,6 +64,7 @@ const EXPECTED: [&str; 47] = [
     "statements forwarded",
     "statements on threads",
     "statements timed out",
+    "timers of held appends",
 ];
 /// What happens beside in runs that are not plain.
 const EXPECTED_BESIDE: [&str; 15] = [

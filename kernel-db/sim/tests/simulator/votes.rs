@@ -24,6 +24,8 @@ pub struct Votes {
     answered: BTreeMap<(u64, u32), Contact>,
     /// By group: the leaders of earlier terms have no lease.
     leases_from: BTreeMap<u32, u64>,
+    /// By node and group: the last term in which it led. None unless nodes stop cleanly.
+    led: Option<BTreeMap<(u64, u32), u64>>,
 }
 
 impl Votes {
@@ -33,6 +35,7 @@ impl Votes {
             received: BTreeMap::new(),
             answered: BTreeMap::new(),
             leases_from: BTreeMap::new(),
+            led: (plan.stop_permille() > 0).then(BTreeMap::new),
         }
     }
 
@@ -49,6 +52,13 @@ impl Votes {
         }
     }
 
+    pub fn elected(&mut self, node: u64, group: u32, term: u64) {
+        self.end_leases_before(group, term);
+        if let Some(led) = &mut self.led {
+            led.insert((node, group), term);
+        }
+    }
+
     pub fn end_leases_before(&mut self, group: u32, term: u64) {
         let from = self.leases_from.entry(group).or_default();
         *from = term.max(*from);
@@ -56,6 +66,13 @@ impl Votes {
 
     pub fn sends(&mut self, now_us: u64, group: u32, message: &Message) -> Result<(), String> {
         let member = (node_of(message.from), group);
+        // A leader that campaigns again has lost its lease.
+        if message.get_msg_type() == MessageType::MsgRequestVote
+            && let Some(&term) = self.led.as_ref().and_then(|led| led.get(&member))
+            && term < message.term
+        {
+            self.end_leases_before(group, term + 1);
+        }
         match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
                 let received = self.received.get(&member);

@@ -157,7 +157,7 @@ impl Watch {
     ) -> Result<(), String> {
         self.open.remove(&(node, group));
         if role.is_leader {
-            self.votes.end_leases_before(group, role.term);
+            self.votes.elected(node, group, role.term);
             let first = *self.leaders.entry((group, role.term)).or_insert(node);
             if first != node {
                 return Err(format!("n{first} leads term {} too", role.term));

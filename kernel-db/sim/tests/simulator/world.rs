@@ -72,6 +72,8 @@ pub enum Event {
     /// The event loop has time for a step of apply.
     Gap(u64, u32, u64),
     Drained(u64, u32, u64),
+    /// The appends that a leader holds may be due.
+    SendHeld(u64, u32, u64),
     StateFlush(u64, u32),
     /// Time to make one, off the event loop.
     Checkpoint(u64, u32, u64, Bytes),
@@ -113,6 +115,7 @@ impl Event {
             | Event::ApplyDone(node, ..)
             | Event::Gap(node, ..)
             | Event::Drained(node, ..)
+            | Event::SendHeld(node, ..)
             | Event::Checkpoint(node, ..)
             | Event::Probe(node, _)
             | Event::Timer((node, _), _)
@@ -140,6 +143,8 @@ pub struct Node {
     /// It crashes when it has carried out this many more outputs.
     pub armed: Option<u64>,
     drain_due: Vec<bool>,
+    /// When each group's earliest `Event::SendHeld` is due.
+    pub held_timers: Vec<Option<u64>>,
     write_due: bool,
     pub write_free: u64,
     pub apply_free: Vec<u64>,
@@ -163,6 +168,7 @@ impl Node {
             disk_fails: false,
             armed: None,
             drain_due: vec![false; plan.all_groups() as usize],
+            held_timers: vec![None; plan.all_groups() as usize],
             write_due: false,
             write_free: 0,
             apply_free: vec![0; plan.all_groups() as usize],
@@ -349,7 +355,10 @@ impl World {
                 Ok(())
             }
             Event::TurnEnd(id, life) if self.lives(id.0, life) => self.end_turn(id),
-            Event::Checkpoint(..) | Event::TurnEnd(..) => Ok(()),
+            Event::SendHeld(node, group, life) if self.lives(node, life) => {
+                self.send_held(node, group)
+            }
+            Event::Checkpoint(..) | Event::TurnEnd(..) | Event::SendHeld(..) => Ok(()),
             Event::Shipped(node, group, to, arrived) => {
                 self.input(node, group, Input::SnapshotDone { to, arrived })
             }
@@ -483,6 +492,7 @@ impl World {
             let life = place.machine.life;
             self.after(0, 300, Event::Drained(node, group, life));
         }
+        self.time_held_appends(node, group);
         let lost = self.wake_up_lost(node, group);
         for output in out {
             if self.armed_crash(node)? {
@@ -605,6 +615,7 @@ impl World {
     pub fn forget(&mut self, node: u64) {
         let place = self.node(node);
         place.drain_due.fill(false);
+        place.held_timers.fill(None);
         place.write_due = false;
         place.armed = None;
         place.disk_fails = false;

@@ -52,6 +52,9 @@ pub struct ReplicaConfig {
     pub heartbeat_ticks: usize,
     /// A quiet leader sends heartbeats that the I/O layer may hold (`raft::heartbeat`).
     pub shares_heartbeats: bool,
+    /// A leader holds its appends to the followers that a majority does not need. The I/O layer
+    /// must then send `Input::SendHeld`.
+    pub sends_in_bulk: bool,
     /// Steps of one transaction on the event loop (57014 past it).
     pub run_limit_steps: u64,
     /// Bytes that one statement's result may have.
@@ -105,6 +108,8 @@ pub struct ReplicaConfig {
     /// The log may have lost its tail: the operating system went down while durability was `Memory`. The replica does not
     /// vote until it has caught up with a later leader.
     pub log_tail_lost: bool,
+    /// Who led when this replica stopped, if that is known.
+    pub last_leader: Option<LastLeader>,
     /// Ticks for which a member with a checkpoint on its way may show no progress.
     pub snapshot_patience_ticks: u64,
     /// Seed of election timeouts and of `TxnEnv::seed`.
@@ -128,6 +133,7 @@ impl ReplicaConfig {
             election_ticks: 10,
             heartbeat_ticks: 2,
             shares_heartbeats: false,
+            sends_in_bulk: false,
             run_limit_steps: 100_000,
             result_bytes_max: 256 << 20,
             unsent: Unsent::new(256 << 20),
@@ -153,12 +159,20 @@ impl ReplicaConfig {
             resolve_after_ms: 1_000,
             durability: Durability::Fsync,
             log_tail_lost: false,
+            last_leader: None,
             snapshot_patience_ticks: 200,
             seed: 0,
             clock: Default::default(),
             injected: Injection::default(),
         }
     }
+}
+
+/// The node that has led a group in one term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LastLeader {
+    pub term: u64,
+    pub node: u64,
 }
 
 /// The time of an input. `mono_us` never goes back (CLOCK_MONOTONIC); `wall_us` is the system clock since the epoch.
@@ -263,6 +277,8 @@ pub enum Input {
     Tick,
     /// The tick before the one that follows, which the I/O layer has slept through.
     SkippedTick,
+    /// The time of `Replica::held_until_us` has come.
+    SendHeld,
     Message(Message),
     /// The write with this token, and all before it, are done as their `sync` asked.
     Persisted {

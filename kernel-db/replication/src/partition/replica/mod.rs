@@ -8,14 +8,15 @@
 //! drained inbox (replies and proposals wait for it), unless `batch_may_wait`; `Output::Write` and
 //! `Output::Apply` are done in order, and a failure of either stops the node.
 //!
-//! * A voter that just booted takes no part in elections for one election timeout: before the crash it may have helped a
-//!   leader to a lease that still runs. So does one that may have lost acknowledged entries, until it has caught up.
+//! * A voter that has just started takes no part in elections for one election timeout (`silence`).
+//!   Nor does one that may have lost acknowledged entries, until it has caught up.
 //! * Ticks that come faster than configured are ignored, so that a burst after a stall elects nobody early.
 
 mod io;
 mod members;
 mod memory;
 mod patience;
+mod silence;
 mod snapshot;
 mod status;
 #[cfg(test)]
@@ -23,8 +24,8 @@ mod tests;
 mod transfer;
 
 pub use io::{
-    Durability, FollowerStatus, Input, MemberChange, Now, Output, ReplicaConfig, ReplicaStatus,
-    Request, Role, RoleChange, SessionStatus, Task, Waited,
+    Durability, FollowerStatus, Input, LastLeader, MemberChange, Now, Output, ReplicaConfig,
+    ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,
 };
 pub use memory::MemoryUse;
 
@@ -95,6 +96,8 @@ impl<S: StateStore> Replica<S> {
                 election_ticks: config.election_ticks,
                 heartbeat_ticks: config.heartbeat_ticks,
                 shares_heartbeats: config.shares_heartbeats,
+                // Every node follows the system group's state closely.
+                sends_in_bulk: config.sends_in_bulk && config.group != 0,
                 in_flight_bytes_max: config.in_flight_bytes_max,
                 cache_bytes_max: config.log_cache_bytes_max,
                 uncommitted_bytes_max: config.uncommitted_bytes_max,
@@ -158,6 +161,8 @@ impl<S: StateStore> Replica<S> {
                 let tick_us = self.config.tick_ms * 1000;
                 self.tick(self.now.mono_us.saturating_sub(tick_us))?;
             }
+            // `pump` sends what is due.
+            Input::SendHeld => {}
             Input::Tick => {
                 if !self.tick(self.now.mono_us)? {
                     return Ok(());
@@ -169,7 +174,7 @@ impl<S: StateStore> Replica<S> {
                 self.watch_snapshots();
             }
             Input::Message(message) => {
-                let silent = self.is_silent();
+                let silent = self.is_silent_to(&message);
                 self.driver.receive(message, silent)?;
                 if let Some(echoed_us) = self.driver.take_echoed_time()
                     && let Some(executor) = &mut self.executor
@@ -193,11 +198,7 @@ impl<S: StateStore> Replica<S> {
                 change,
             } => self.change_members(id, version, &change, out),
             Input::Flush => self.begin_flush(out),
-            Input::Campaign => {
-                if !self.is_silent() {
-                    self.driver.campaign();
-                }
-            }
+            Input::Campaign => self.campaign(),
             Input::TransferLeader(to) => self.transfer(to, out),
             Input::StandAside(is_aside) => self.stand_aside(is_aside, out),
             Input::SnapshotTs { id, large } => self.snapshot_ts(id, large, out),
@@ -221,23 +222,6 @@ impl<S: StateStore> Replica<S> {
     pub fn needs_flush(&self) -> bool {
         let has_work = |executor: &Executor<S>| executor.has_batch() || executor.has_queue();
         self.has_new_request || self.executor.as_ref().is_some_and(has_work)
-    }
-
-    fn begin_silence(&mut self) {
-        if self.silent_until_us.is_none() {
-            // A member that never voted nor logged anything has promised nothing.
-            let length = if self.driver.is_new() || self.is_alone() {
-                0
-            } else {
-                self.config.tick_ms * 1000 * self.config.election_ticks as u64
-            };
-            self.silent_until_us = Some(self.now.mono_us + length);
-        }
-    }
-
-    fn is_silent(&self) -> bool {
-        self.silent_until_us
-            .is_none_or(|until| self.now.mono_us < until)
     }
 
     fn is_alone(&self) -> bool {
@@ -333,6 +317,7 @@ impl<S: StateStore> Replica<S> {
     }
 
     fn snapshot_at(&mut self, id: u64, ts: u64, large: LargeCommits, out: &mut Vec<Output>) {
+        self.driver.hurry_followers();
         let last = self.driver.view().last;
         match &mut self.executor {
             Some(executor) => executor.snapshot_at(id, ts, large, last),

@@ -25,7 +25,13 @@ impl<S: StateStore> Replica<S> {
             && self.is_alone()
     }
 
-    /// For how long both may wait, in microseconds.
+    /// When the leader needs `Input::SendHeld`, in the time of `Now::mono_us`. Any input can change
+    /// that.
+    pub fn held_until_us(&self) -> Option<u64> {
+        self.driver.held_until_us()
+    }
+
+    /// For how long a batch or a sync may wait, in microseconds.
     pub fn delay_us_max(&self) -> u64 {
         let delays = if self.is_alone() {
             DELAYS_PER_TICK_ALONE

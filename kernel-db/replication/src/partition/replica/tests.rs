@@ -376,3 +376,57 @@ fn skipped_ticks_count_and_end_before_an_election_is_due() {
     }
     assert_eq!((ticks, replica.config.election_ticks), (6, 10));
 }
+
+/// Member 1 of three, started in term 3 with this record of a clean stop.
+fn restarted(last_leader: Option<LastLeader>) -> Replica<MemState> {
+    let log = Arc::new(MemLog::new());
+    let write = kernel_storage::LogWrite {
+        group: 1,
+        hard_state: Some(raft::eraftpb::HardState {
+            term: 3,
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    log.append(vec![write], true).unwrap();
+    let config = ReplicaConfig {
+        last_leader,
+        ..ReplicaConfig::new(1, 1, vec![1, 2, 3])
+    };
+    Replica::new(config, Arc::new(MemState::new()), log).unwrap()
+}
+
+fn sends(replica: &mut Replica<MemState>, input: Input) -> bool {
+    let outputs = settle(replica, input);
+    outputs
+        .iter()
+        .any(|output| matches!(output, Output::Send(_)))
+}
+
+#[test]
+fn after_a_clean_stop_only_the_last_leader_campaigns_and_gets_votes_at_once() {
+    let led = |term, node| Some(LastLeader { term, node });
+    for last in [None, led(3, 1), led(3, 2), led(3, 3), led(2, 1), led(2, 2)] {
+        assert_eq!(
+            sends(&mut restarted(last), Input::Campaign),
+            last == led(3, 1)
+        );
+        for kind in [MessageType::MsgRequestPreVote, MessageType::MsgRequestVote] {
+            let request = Input::Message(from_peer(kind, 4));
+            assert_eq!(sends(&mut restarted(last), request), last == led(3, 2));
+        }
+    }
+}
+
+#[test]
+fn after_a_clean_stop_the_leader_of_a_later_term_ends_the_silence() {
+    for term in [3, 4] {
+        let mut replica = restarted(Some(LastLeader { term: 3, node: 2 }));
+        settle(
+            &mut replica,
+            Input::Message(from_peer(MessageType::MsgHeartbeat, term)),
+        );
+        let transfer = Input::Message(from_peer(MessageType::MsgTimeoutNow, term));
+        assert_eq!(sends(&mut replica, transfer), term == 4);
+    }
+}

@@ -60,6 +60,9 @@ impl Driver {
             {
                 return Ok(());
             }
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
+                self.follow_up_on_candidate(&mut message);
+            }
             MessageType::MsgHeartbeat if self.would_pile_up(&message) => {
                 self.node.raft.election_elapsed = 0;
                 return Ok(());

@@ -6,6 +6,7 @@ use kernel_storage::memory::MemLog;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, HardState};
 
 mod bad_messages;
+mod bulk;
 mod log_reads;
 mod pacing;
 mod promise;
@@ -27,6 +28,7 @@ fn config(node: u64, voters: &[u64]) -> DriverConfig {
         election_ticks: 10,
         heartbeat_ticks: 2,
         shares_heartbeats: false,
+        sends_in_bulk: false,
         in_flight_bytes_max: IN_FLIGHT_BYTES_MAX,
         cache_bytes_max: 16 << 20,
         uncommitted_bytes_max: 64 << 20,
