@@ -132,6 +132,33 @@ async fn a_listener_that_never_reads_is_disconnected() {
     eventually(&sender, &connected, |count| count == "0").await;
 }
 
+/// Without marks, every client and worker of such a cluster would poll all partitions each second.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_node_has_marks_for_the_partitions_that_only_its_peers_hold() {
+    let mut cluster = Cluster::steady(2, 2, 1, Durability::Memory);
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    query(&client, "CREATE TABLE t (k int PRIMARY KEY)").await;
+    let mark = "SELECT dbos_change_mark('log')";
+    // These keys are in both partitions.
+    for k in 1..=6 {
+        let mut before = eventually(&client, mark, |mark| !mark.is_empty()).await;
+        let deadline = std::time::Instant::now() + crate::cluster::PATIENCE;
+        loop {
+            tokio::time::sleep(std::time::Duration::from_millis(800)).await;
+            let now = query(&client, mark).await;
+            if std::mem::replace(&mut before, now) == before {
+                break;
+            }
+            assert!(std::time::Instant::now() < deadline, "the mark never rests");
+        }
+        query(&client, &format!("INSERT INTO t VALUES ({k})")).await;
+        eventually(&client, mark, |mark| !mark.is_empty() && mark != before).await;
+    }
+    cluster.kill(2);
+    eventually(&client, mark, str::is_empty).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_node_pushes_the_changes_of_its_marks() {
     let cluster = Cluster::steady(1, 2, 1, Durability::Memory);

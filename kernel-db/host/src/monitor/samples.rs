@@ -1,6 +1,6 @@
 //! The per-second samples of all nodes, as one node knows them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::SECOND_US;
@@ -21,16 +21,21 @@ const ROLES: [&str; 3] = ["follower", "candidate", "leader"];
 
 #[derive(Default)]
 pub(super) struct SampleLog {
-    /// By time and node, with the sequence number under which this node learned of the sample.
-    samples: BTreeMap<(i64, u64), (u64, Arc<Sample>)>,
+    /// By time and node.
+    samples: BTreeMap<(i64, u64), Arc<Sample>>,
+    /// Their keys, in the order in which this node learned of them. The last has number `sequence`.
+    learned: VecDeque<(i64, u64)>,
     pub sequence: u64,
 }
 
 impl SampleLog {
     pub fn add(&mut self, sample: Sample) {
-        self.sequence += 1;
-        let entry = self.samples.entry((sample.at_us, sample.node));
-        entry.or_insert_with(|| (self.sequence, Arc::new(sample)));
+        let key = (sample.at_us, sample.node);
+        self.samples.entry(key).or_insert_with(|| {
+            self.sequence += 1;
+            self.learned.push_back(key);
+            Arc::new(sample)
+        });
     }
 
     pub fn expire(&mut self, now_us: i64) {
@@ -38,8 +43,13 @@ impl SampleLog {
         while self.samples.len() > SAMPLES_MAX {
             self.samples.pop_first();
         }
+        while self.learned.len() > SAMPLES_MAX
+            || (self.learned.front()).is_some_and(|key| !self.samples.contains_key(key))
+        {
+            self.learned.pop_front();
+        }
         let mut replicas = 0;
-        for (_, sample) in self.samples.values_mut().rev() {
+        for sample in self.samples.values_mut().rev() {
             replicas += sample.replicas.len();
             if replicas > REPLICA_SAMPLES_MAX && !sample.replicas.is_empty() {
                 Arc::make_mut(sample).replicas = Vec::new();
@@ -49,17 +59,17 @@ impl SampleLog {
 
     /// The samples that this node has learned of after `sequence`.
     pub fn after(&self, sequence: u64) -> impl Iterator<Item = &Sample> {
+        let count = self.sequence.saturating_sub(sequence) as usize;
         let new = self
-            .samples
-            .values()
-            .filter(move |(own, _)| *own > sequence);
-        new.map(|(_, sample)| &**sample)
+            .learned
+            .range(self.learned.len().saturating_sub(count)..);
+        new.filter_map(|key| Some(&**self.samples.get(key)?))
     }
 
     /// The samples that the tables show, oldest first.
     pub fn shown(&self, now_us: i64) -> Vec<Arc<Sample>> {
         let complete = self.samples.range(..(now_us - SHOWN_AFTER_US, u64::MAX));
-        complete.map(|(_, (_, s))| Arc::clone(s)).collect()
+        complete.map(|(_, sample)| Arc::clone(sample)).collect()
     }
 }
 
@@ -115,6 +125,22 @@ pub(super) fn replica_rows(samples: &[Arc<Sample>]) -> Vec<Vec<Value>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cursor_gets_the_samples_that_were_learned_after_it_and_have_not_expired() {
+        let mut log = SampleLog::default();
+        for second in [5, 1, 9, 5, 2, 7] {
+            log.add(Sample {
+                at_us: second * SECOND_US,
+                ..Sample::default()
+            });
+        }
+        log.expire(RETAINED_US + 3 * SECOND_US);
+        let after = |sequence| Vec::from_iter(log.after(sequence).map(|s| s.at_us / SECOND_US));
+        assert_eq!(after(0), [5, 9, 7]);
+        assert_eq!(after(2), [9, 7]);
+        assert!(after(log.sequence).is_empty());
+    }
 
     #[test]
     fn samples_are_kept_for_ten_minutes_and_their_replicas_up_to_a_bound() {

@@ -49,6 +49,7 @@ use kernel_replication::raft::heartbeat;
 use outbox::Outbox;
 use pg_wire::tls::Certificates;
 use pg_wire::{ReadHalf, Socket, WriteHalf};
+pub use pong::Marks;
 use versions::StoredVersions;
 
 /// A busy peer is pinged this often, so that its `Pong` stays current.
@@ -139,6 +140,7 @@ pub struct Peers {
     /// A peer must run as this node's Unix user or as root.
     owner_only: bool,
     versions: Arc<StoredVersions>,
+    marks: Cell<Option<Marks>>,
     /// Memory of results that wait for this node's clients.
     pub unsent: Arc<Unsent>,
 }
@@ -173,6 +175,7 @@ impl Peers {
             certificates: node.certificates,
             owner_only: !config.is_secure() && !config.admits_local_users(),
             versions: node.versions,
+            marks: Cell::new(None),
             unsent: node.unsent,
         };
         peers.know(nodes);

@@ -1,5 +1,5 @@
 //! What a node says of itself in the response to a ping: the state of its disk, whom it reaches,
-//! and whether it is stopping.
+//! whether it is stopping, and the marks of its replicas.
 
 use std::time::Duration;
 
@@ -21,6 +21,19 @@ pub(super) struct Pong {
     pub reaches: Vec<u64>,
     #[prost(bool, tag = "3")]
     is_stopping: bool,
+    #[prost(message, optional, tag = "4")]
+    marks: Option<Marks>,
+}
+
+/// Two numbers that change with what some replicas know. They are only compared.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Marks {
+    /// A hash of the leaders.
+    #[prost(fixed64, tag = "1")]
+    pub topology: u64,
+    /// The sum of the applied indexes.
+    #[prost(fixed64, tag = "2")]
+    pub log: u64,
 }
 
 impl Pong {
@@ -39,6 +52,7 @@ impl Peers {
             disk: Some(disk as u32),
             reaches: direct.map(|link| link.node).collect(),
             is_stopping,
+            marks: self.marks.get(),
         };
         pong.encode_to_vec().into()
     }
@@ -49,6 +63,16 @@ impl Peers {
         let code = link.pong.borrow().disk?;
         let states = [DiskState::Healthy, DiskState::Slow, DiskState::Stalled];
         states.into_iter().find(|state| *state as u32 == code)
+    }
+
+    /// Sets the marks of this node's replicas, for its next responses.
+    pub fn set_marks(&self, marks: Option<Marks>) {
+        self.marks.set(marks);
+    }
+
+    /// `None` if `node` is not connected or has not said.
+    pub fn marks_of(&self, node: u64) -> Option<Marks> {
+        self.link(node)?.pong.borrow().marks
     }
 
     /// True if `node` would accept a leadership.

@@ -1,8 +1,9 @@
 //! The numbers of `dbos_change_mark`, from which a client learns that it need not ask again.
 //!
 //! They come from this node's own replicas and links, so reading one takes no message, snapshot or
-//! thread. A node that lacks a replica or a leader of some partition has none. The node notifies the
-//! connections that listen for them when a mark moves.
+//! thread. A node that lacks a replica of some partition adds its peers' marks, which come with
+//! their responses to its pings. It has none while a partition has no leader or cannot be reached.
+//! The node notifies the connections that listen for them when a mark moves.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
@@ -12,17 +13,12 @@ use std::time::{Duration, Instant};
 use crate::cluster::Cluster;
 use crate::gateway::Connections;
 use kernel_base::error::{Error, Result};
+use kernel_host::peers::Marks;
 use kernel_storage::StateStore;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// The mark of the log moves all the time under load, and is pushed at most this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Marks {
-    topology: u64,
-    log: u64,
-}
 
 #[derive(Debug, Default)]
 pub struct ChangeMarks(Mutex<Option<Marks>>);
@@ -47,7 +43,9 @@ impl ChangeMarks {
         let mut pushed_at = Instant::now();
         loop {
             kernel_host::metronome::pause(INTERVAL).await;
-            let marks = compute(&cluster);
+            let own = of_replicas(&cluster);
+            cluster.peers.set_marks(own);
+            let marks = own.and_then(|own| of_cluster(&cluster, own));
             *self.0.lock().unwrap_or_else(PoisonError::into_inner) = marks;
             let topology = |marks: Option<Marks>| marks.map(|marks| marks.topology);
             let is_due = topology(marks) != topology(pushed) || pushed_at.elapsed() >= LOG_INTERVAL;
@@ -62,17 +60,47 @@ impl ChangeMarks {
     }
 }
 
-fn compute(cluster: &Cluster) -> Option<Marks> {
+/// The marks of this node's replicas. None if one of them knows no leader.
+fn of_replicas(cluster: &Cluster) -> Option<Marks> {
     let mut topology = DefaultHasher::new();
     let mut log = 0_u64;
-    for node in cluster.placement.nodes() {
-        let is_reachable = node.id == cluster.config.node_id || cluster.peers.connected(node.id);
-        (node.id, &node.sql, is_reachable).hash(&mut topology);
-    }
     for group in cluster.placement.partition_groups() {
-        let role = cluster.event_loop.role(group)?;
-        role.leader?.hash(&mut topology);
-        log = log.wrapping_add(cluster.event_loop.store(group)?.meta().applied_index);
+        if let Some(role) = cluster.event_loop.role(group) {
+            (group, role.leader?).hash(&mut topology);
+            log = log.wrapping_add(cluster.event_loop.store(group)?.meta().applied_index);
+        }
+    }
+    Some(Marks {
+        topology: topology.finish(),
+        log,
+    })
+}
+
+/// Adds the nodes to the marks of this node's replicas, and the peers' marks if some are needed.
+fn of_cluster(cluster: &Cluster, own: Marks) -> Option<Marks> {
+    let peers = &cluster.peers;
+    let placement = cluster.placement.topology();
+    let mut needs_peers = false;
+    for group in cluster.placement.partition_groups() {
+        if cluster.event_loop.role(group).is_none() {
+            needs_peers = true;
+            placement
+                .voters(group)
+                .iter()
+                .find(|node| peers.connected(**node))?;
+        }
+    }
+    let mut topology = DefaultHasher::new();
+    own.topology.hash(&mut topology);
+    let mut log = own.log;
+    for node in &placement.nodes {
+        let is_connected = peers.connected(node.id);
+        (node.id, &node.sql, is_connected).hash(&mut topology);
+        if needs_peers && is_connected {
+            let marks = peers.marks_of(node.id)?;
+            marks.topology.hash(&mut topology);
+            log = log.wrapping_add(marks.log);
+        }
     }
     Some(Marks {
         topology: topology.finish(),

@@ -14,19 +14,35 @@ use kernel_host::problems::Problem;
 use kernel_sql::Value;
 
 const SURVEY_INTERVAL: Duration = Duration::from_secs(15);
+/// An idle cluster without problems leaves the checks out of so many surveys in a row.
+const SKIPPED_CHECKS_MAX: u32 = 3;
 const DAY_S: u64 = 86_400;
 const CERTIFICATE_DAYS_MIN: u64 = 30;
 
 impl ClusterStatus {
     /// Runs until the node stops.
     pub async fn watch_problems(self: Rc<Self>) {
+        let problems = &self.cluster.event_loop.loops().node.problems;
+        let mut checked_mark = None;
+        let mut skipped = 0;
         while self.cluster.event_loop.index() == FIRST {
             kernel_host::metronome::pause(SURVEY_INTERVAL).await;
-            self.problem_rows().await;
+            // The checks read all partitions. Without a write, only time can change their results.
+            let mark = self.view.change_mark("log").ok().flatten();
+            let is_calm =
+                mark.is_some() && mark == checked_mark && problems.surveyed_kinds().is_empty();
+            let skips_checks = is_calm && skipped < SKIPPED_CHECKS_MAX;
+            skipped = if skips_checks { skipped + 1 } else { 0 };
+            checked_mark = mark;
+            self.survey(!skips_checks).await;
         }
     }
 
     pub(super) async fn problem_rows(&self) -> Rows {
+        self.survey(true).await
+    }
+
+    async fn survey(&self, runs_checks: bool) -> Rows {
         let mut tables = self.gather(&[PROBLEM_PARTS]).await;
         let mut take = |name| tables.remove(name).unwrap_or_default();
         let decode = |row: &Vec<Value>| serde_json::from_str(row.first()?.as_str()?).ok();
@@ -35,7 +51,7 @@ impl ClusterStatus {
         found.extend(self.too_few_copies());
         let leaderless = Vec::from_iter(take("partitions").iter().filter_map(|row| no_leader(row)));
         // The checks need a snapshot of all partitions.
-        if leaderless.is_empty() {
+        if runs_checks && leaderless.is_empty() {
             found.extend(checks::run(self).await);
         }
         found.extend(leaderless);
