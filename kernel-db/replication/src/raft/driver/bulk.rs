@@ -212,10 +212,12 @@ impl Driver {
         prompt.truncate(majority);
         let bulk = &mut self.bulk;
         bulk.late.clear();
-        if prompt.len() == majority {
-            let late = voters.iter().filter(|member| !prompt.contains(member));
-            bulk.late.extend(late);
+        if prompt.len() < majority {
+            // A new leader chooses again with its next entry.
+            return;
         }
+        let late = voters.iter().filter(|member| !prompt.contains(member));
+        bulk.late.extend(late);
         bulk.review_index = raft.raft_log.committed;
         bulk.review_us = self.now_us + REVIEW_TICKS * self.config.tick_us;
     }
