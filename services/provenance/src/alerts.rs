@@ -36,6 +36,10 @@ const TRUSTED: &str = include_str!("../sql/alerts/trusted.sql");
 
 /// How often a worker looks for new events while the cluster is written to.
 const POLL: Duration = Duration::from_secs(1);
+/// A look reads every partition, and every worker looks. So a slow look is followed by a pause of so
+/// many times its length, up to `POLL_MAX`.
+const POLL_FACTOR: u32 = 100;
+const POLL_MAX: Duration = Duration::from_secs(10);
 /// A node writes its logins to the audit table within this time.
 const AUDIT_DELAY: Duration = Duration::from_secs(4);
 /// An evaluation postpones the next one by less than this.
@@ -113,14 +117,17 @@ async fn watch_on(connection: &tokio_postgres::Client, mut writes: Writes) -> Re
     let is_due = is_due.map_err(silent)??;
     let mut evaluated_at = Instant::now();
     loop {
+        let began = Instant::now();
         let due = timeout(CHECK_TIMEOUT, connection.query_one(&is_due, &[])).await;
+        let mut pause = (began.elapsed() * POLL_FACTOR).clamp(POLL, POLL_MAX);
         if due.map_err(silent)??.get(0) {
             timeout(RUN_TIMEOUT, evaluate(connection, true))
                 .await
                 .map_err(silent)??;
             evaluated_at = Instant::now();
+            pause = POLL;
         }
-        sleep(POLL).await;
+        sleep(pause).await;
         if evaluated_at.elapsed() > PACING_MAX {
             writes.wait().await;
         }

@@ -26,9 +26,11 @@ use kernel_base::injected_bugs::InjectedBug;
 
 /// Late followers get their entries so many times in a tick: every 10 ms by default.
 const SENDS_PER_TICK: u64 = 5;
-/// An entry is overdue after this fraction of a tick: 2 ms by default. That is above a round of
-/// group commit, for which a healthy follower may wait.
+/// An entry is overdue this fraction of a tick after the leader's own write: 2 ms by default. That
+/// is above a round of group commit, for which a healthy follower may wait.
 const OVERDUE_PER_TICK: u64 = 25;
+/// It is overdue this fraction of a tick after its proposal in any case: 5 ms by default.
+const OVERDUE_PER_TICK_UNWRITTEN: u64 = 10;
 /// After so many ticks, a slow member that has caught up becomes prompt again.
 const REVIEW_TICKS: u64 = 5;
 /// Entries in a held append. It is below `MESSAGES_IN_FLIGHT_MAX`, because raft-rs counts the joined
@@ -171,7 +173,7 @@ impl Driver {
     }
 
     fn watch(&mut self, index: u64) {
-        let overdue_us = self.bulk.appended_us + self.config.tick_us / OVERDUE_PER_TICK;
+        let overdue_us = self.bulk.appended_us + self.config.tick_us / OVERDUE_PER_TICK_UNWRITTEN;
         self.bulk.watched = Some(Watched { index, overdue_us });
     }
 
@@ -186,6 +188,7 @@ impl Driver {
         let log = &self.node.raft.raft_log;
         let committed = log.committed;
         let last = log.last_index();
+        let written = log.persisted;
         if let Some(watched) = (self.bulk.watched).take_if(|watched| watched.index <= committed) {
             if self.now_us >= watched.overdue_us {
                 self.choose_late(watched.index);
@@ -193,6 +196,12 @@ impl Driver {
             if committed < last && !self.bulk.held.is_empty() {
                 self.watch(last);
             }
+        }
+        if let Some(watched) = &mut self.bulk.watched
+            && watched.index <= written
+        {
+            let overdue_us = self.now_us + self.config.tick_us / OVERDUE_PER_TICK;
+            watched.overdue_us = watched.overdue_us.min(overdue_us);
         }
         if self.now_us >= self.bulk.review_us {
             // A member that has not responded to this leader holds no entry that it knows of.

@@ -180,6 +180,8 @@ fn both_followers_become_prompt_if_the_disk_of_the_leader_is_slow() {
     group.member(1).propose(1, vec![0]);
     assert!(!exchange(&mut group));
     group.set_time(group.now_us + OVERDUE_US);
+    assert!(!exchange(&mut group), "all disks may be that slow");
+    group.set_time(group.now_us + 3_000);
     assert!(exchange(&mut group));
     group.member(1).propose(1, vec![0]);
     assert!(exchange(&mut group));
