@@ -1,6 +1,7 @@
 //! Which followers get their entries late, and what ends the wait.
 
 use super::*;
+use crate::raft::View;
 
 /// The time of a commit with healthy followers.
 const COMMIT_US: u64 = 250;
