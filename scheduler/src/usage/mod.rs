@@ -60,6 +60,14 @@ pub struct Recorder {
 }
 
 impl Recorder {
+    /// A recorder whose last round was idle.
+    pub fn idle() -> Self {
+        Self {
+            was_idle: true,
+            ..Self::default()
+        }
+    }
+
     /// Drops the rounds that are not stored yet.
     pub fn discard(&mut self) {
         self.held.clear();

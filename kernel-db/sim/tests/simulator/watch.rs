@@ -139,7 +139,9 @@ impl Watch {
                     .is_some();
                 // A checkpoint that is installed holds it too.
                 let durable = machine.member(group).state().durable_index();
-                if held || index < first || index <= durable {
+                // A later leader's entries may have replaced it in the same append to the log.
+                let is_outdated = machine.log.inner().synced_hard_state(group).term > message.term;
+                if held || is_outdated || index < first || index <= durable {
                     return Ok(());
                 }
                 Err(format!("I9: entry {index} is acknowledged and not on disk"))

@@ -89,13 +89,20 @@ struct PoolSamples {
     recorder: Recorder,
 }
 
+#[derive(Default)]
+struct ServiceSamples {
+    pools: BTreeMap<i32, PoolSamples>,
+    /// Another worker has stored the last round.
+    was_stored: bool,
+}
+
 async fn watch_services(jobs: &Jobs, target: &Target, node: u16) -> Infallible {
     let mut connection = None;
-    let mut pools = BTreeMap::new();
+    let mut services = ServiceSamples::default();
     loop {
         let end_s = next_round(jobs).await;
         sleep(TURN * u32::from(1 + node % TURNS)).await;
-        let round = sample_services(jobs.client(), target, &mut connection, &mut pools, end_s);
+        let round = sample_services(jobs.client(), target, &mut connection, &mut services, end_s);
         if let Ok(Err(Failure { message, .. })) = timeout(ROUND, round).await {
             tracing::debug!("cannot sample pools and queues: {message}");
         }
@@ -107,7 +114,7 @@ async fn sample_services(
     client: &Client,
     target: &Target,
     connection: &mut Option<tokio_postgres::Client>,
-    pools: &mut BTreeMap<i32, PoolSamples>,
+    services: &mut ServiceSamples,
     end_s: i64,
 ) -> Result<()> {
     let reader = match connection.take().filter(|open| !open.is_closed()) {
@@ -119,11 +126,13 @@ async fn sample_services(
         }
     };
     let mut by_pool: BTreeMap<i32, Vec<Value>> = BTreeMap::new();
-    if reader
+    let is_due: bool = reader
         .query_one(include_str!("../sql/usage/is_due.sql"), &[&end_s])
         .await?
-        .try_get(0)?
-    {
+        .try_get(0)?;
+    let was_stored = std::mem::replace(&mut services.was_stored, !is_due);
+    let pools = &mut services.pools;
+    if is_due {
         for row in reader
             .query(include_str!("../sql/usage/services.sql"), &[&end_s])
             .await?
@@ -146,6 +155,12 @@ async fn sample_services(
     for (pool, samples) in by_pool {
         let jobs = Jobs::new(client.clone(), pool);
         let PoolSamples { last, recorder } = pools.entry(pool).or_default();
+        if was_stored {
+            // The worker that stored the last round holds this one back, as idle. If this one
+            // stored it instead, each worker in turn would keep the cluster from resting.
+            last.clone_from(&samples);
+            *recorder = Recorder::idle();
+        }
         let is_idle = std::mem::replace(last, samples.clone()) == samples;
         result = result.and(recorder.add(&jobs, end_s, samples, is_idle).await);
     }
