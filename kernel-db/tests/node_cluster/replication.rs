@@ -9,7 +9,8 @@ use crate::cluster::{Cluster, PATIENCE, eventually, query};
 use crate::commit_path::ready;
 use crate::numbers::scrape;
 
-/// The leader's waits are fractions of a tick. With this one, no commit is overdue on a busy machine.
+/// The leader's waits are fractions of a tick. With this one, no commit is overdue on a busy
+/// machine.
 const SLOW_TICK_MS: u64 = 10_000;
 
 /// Checks the syncs of all nodes for each commit of one client.

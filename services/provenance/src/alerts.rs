@@ -36,8 +36,8 @@ const TRUSTED: &str = include_str!("../sql/alerts/trusted.sql");
 
 /// How often a worker looks for new events while the cluster is written to.
 const POLL: Duration = Duration::from_secs(1);
-/// A look reads every partition, and every worker looks. So a slow look is followed by a pause of so
-/// many times its length, up to `POLL_MAX`.
+/// A look reads every partition, and every worker looks. So a slow look is followed by a pause of
+/// so many times its length, up to `POLL_MAX`.
 const POLL_FACTOR: u32 = 100;
 const POLL_MAX: Duration = Duration::from_secs(10);
 /// A node writes its logins to the audit table within this time.

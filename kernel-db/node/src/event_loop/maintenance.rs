@@ -189,8 +189,8 @@ impl Maintenance {
     }
 
     /// A group's preferred leader campaigns as soon as it reaches a majority, and so does the node
-    /// that led before a clean stop. A cluster that starts thus waits for no election timeout. After
-    /// a crash, the campaigns succeed when the voters' silence has ended.
+    /// that led before a clean stop. A cluster that starts thus waits for no election timeout.
+    /// After a crash, the campaigns succeed when the voters' silence has ended.
     async fn bootstrap(&self) {
         let tick = Duration::from_millis(self.config.tick_ms);
         let until = Instant::now() + 2 * tick * self.config.election_ticks as u32;
@@ -495,7 +495,8 @@ fn caught_up(status: &ReplicaStatus, node: u64) -> bool {
 }
 
 /// Gives away what is led from here, so that the cluster need not wait for an election when this node stops.
-/// A peer that stops too gets nothing. When a whole cluster stops, its leaders thus stay in place for the next start.
+/// A peer that stops too gets nothing. When a whole cluster stops, its leaders thus stay in place
+/// for the next start.
 pub async fn hand_over(event_loop: &Rc<EventLoop>, peers: &Rc<Peers>) {
     if !peers.nodes().is_empty() {
         tokio::time::sleep(SIGNALS_APART).await;

@@ -22,7 +22,8 @@ use crate::{Options, POOL};
 const TURN: Duration = Duration::from_millis(500);
 const TURNS: u16 = 8;
 /// A node that uses less than this share of a processor is idle. A stored sample wakes the
-/// background work of all workers. That must stay below this share, or the cluster would never rest.
+/// background work of all workers. That must stay below this share, or the cluster would never
+/// rest.
 const IDLE_CPUS: f64 = 0.15;
 /// Users' functions must not run with the administrator's rights.
 const SETTINGS: &str = "SET search_path = pg_catalog; SET statement_timeout = '5s'";

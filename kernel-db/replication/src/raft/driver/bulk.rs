@@ -1,19 +1,20 @@
 //! The followers that a majority does not need get their entries in bulk.
 //!
-//! A commit waits for a majority of the voters, the **prompt** members. The leader holds its appends
-//! to the other, **late** voters for up to a fifth of a tick, and joins them into one message. A late
-//! follower then wakes and syncs once for many commits.
+//! A commit waits for a majority of the voters, the **prompt** members. The leader holds its
+//! appends to the other, **late** voters for up to a fifth of a tick, and joins them into one
+//! message. A late follower then wakes and syncs once for many commits.
 //!
 //! To Raft, a held append is a message on a slow link. It counts for no commit until the follower
 //! has acknowledged it, and a late follower that lacks a committed entry gets no majority of votes.
 //! So the rules here decide only about speed:
 //!
-//! * The prompt members are the leader and the nodes that follow it in the ring of node numbers. All
-//!   groups of a leader thus choose alike. They also send at the same times, and share one sync.
+//! * The prompt members are the leader and the nodes that follow it in the ring of node numbers.
+//!   All groups of a leader thus choose alike. They also send at the same times, and share one
+//!   sync.
 //! * If an entry is overdue, the leader holds nothing until it commits. The members that commit it
 //!   become the prompt ones, until the leader reviews its choice.
-//! * The leader holds nothing during a transfer or a change of members, or after a snapshot, which a
-//!   gateway may want to read from its follower.
+//! * The leader holds nothing during a transfer or a change of members, or after a snapshot, which
+//!   a gateway may want to read from its follower.
 //! * It does not hold the first entry after a pause, or a large one. Neither would share a sync.
 //! * Learners, and followers that are probed or [paced](super::pacing), get everything at once.
 
@@ -33,8 +34,8 @@ const OVERDUE_PER_TICK: u64 = 25;
 const OVERDUE_PER_TICK_UNWRITTEN: u64 = 10;
 /// After so many ticks, a slow member that has caught up becomes prompt again.
 const REVIEW_TICKS: u64 = 5;
-/// Entries in a held append. It is below `MESSAGES_IN_FLIGHT_MAX`, because raft-rs counts the joined
-/// messages one by one, and below the lag at which a follower no longer counts as caught up.
+/// Entries in a held append. It is below `MESSAGES_IN_FLIGHT_MAX`, because raft-rs counts the
+/// joined messages one by one, and below the lag at which a follower no longer counts as caught up.
 const HELD_ENTRIES_MAX: usize = 24;
 /// Bytes of data in a held append.
 const HELD_BYTES_MAX: usize = 256 << 10;
@@ -209,8 +210,8 @@ impl Driver {
         }
     }
 
-    /// The first majority of voters that hold the entry at `index` becomes prompt. That leaves out a
-    /// leader whose own disk is slow.
+    /// The first majority of voters that hold the entry at `index` becomes prompt. That leaves out
+    /// a leader whose own disk is slow.
     fn choose_late(&mut self, index: u64) {
         let raft = &self.node.raft;
         let voters = &raft.store().members().voters;
