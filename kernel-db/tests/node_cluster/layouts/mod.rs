@@ -161,6 +161,26 @@ async fn an_option_or_a_setting_chooses_the_layout_and_layouts_mix() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_domain_of_a_variable_sees_the_rows_outside_the_home() {
+    let cluster = Cluster::steady(1, 4, 1, Durability::Memory);
+    let client = shop(&cluster).await;
+    let objects = "
+        CREATE TABLE blocked WITH (dbos.layout = spread) AS SELECT generate_series(1, 8) AS k;
+        CREATE TABLE admitted (k int);
+        CREATE FUNCTION is_blocked(x int) RETURNS bool LANGUAGE sql STABLE AS
+            'SELECT EXISTS (SELECT FROM blocked WHERE k = x)';
+        CREATE DOMAIN free AS int CHECK (NOT is_blocked(VALUE));
+        CREATE FUNCTION admit(x int) RETURNS void LANGUAGE plpgsql AS
+            $$ DECLARE y free; BEGIN y := x; INSERT INTO admitted VALUES (y); END $$";
+    run(&client, objects).await;
+    for k in 1..=8 {
+        assert_eq!(state(&client, &format!("SELECT admit({k})")).await, "23514");
+    }
+    run(&client, "SELECT admit(9)").await;
+    assert_eq!(query(&client, "SELECT sum(k) FROM admitted").await, "9");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_repartitioning_carries_the_home_with_its_sequences() {
     let cluster = Cluster::steady(1, 1, 1, Durability::Memory);
     let client = shop(&cluster).await;

@@ -184,6 +184,11 @@ impl HomeSlots {
         self.slots.dedup();
     }
 
+    /// Adds code whose statements are unknown.
+    pub fn require_key(&mut self) {
+        self.needs_key = true;
+    }
+
     /// The home comes first.
     pub fn get(&self) -> Option<&[Slot]> {
         (self.home.is_some() && !self.needs_key).then_some(&self.slots)

@@ -1,6 +1,6 @@
 //! EXECUTE, FOR ... IN EXECUTE and RETURN QUERY EXECUTE.
 
-use super::{Compiler, Sites};
+use super::Compiler;
 use crate::code::{Destination, ExecuteCode, ResultShape};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::Flag;
@@ -9,7 +9,8 @@ use kernel_sql_syntax::plpgsql::ast::{Execute, ExecuteFor};
 impl Compiler<'_> {
     pub(super) fn execute_code(&mut self, execute: &Execute) -> Result<Box<ExecuteCode>> {
         Flag::DYNAMIC.note();
-        (self.sites, self.writes) = (Sites::Many, true);
+        self.note_unknown_sites();
+        self.writes = true;
         let command = self.expr(&execute.command, None)?;
         let using = execute.using.iter().map(|value| self.expr(value, None));
         let using = using.collect::<Result<_>>()?;

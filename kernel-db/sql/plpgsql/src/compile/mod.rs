@@ -60,11 +60,11 @@ pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef, block: &Block) -> Resu
     }
     Flag::DYNAMIC.note();
     let mut compiler = start()?;
-    (compiler.sites, compiler.writes) = (Sites::Many, true);
+    compiler.note_unknown_sites();
+    compiler.writes = true;
     let late = Some(Box::new(compiler.late_program(block)));
     Ok(Program {
         late,
-        home_slots: HomeSlots::default(),
         ..compiler.finish(Vec::new())
     })
 }
@@ -241,6 +241,12 @@ impl<'a> Compiler<'a> {
             same if same == site => same,
             _ => Sites::Many,
         };
+    }
+
+    /// Takes note of code that may touch any table.
+    fn note_unknown_sites(&mut self) {
+        self.sites = Sites::Many;
+        self.home_slots.require_key();
     }
 
     fn new_target(&mut self) -> Target {

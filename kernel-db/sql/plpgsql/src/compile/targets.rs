@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Compiler, Sites};
+use super::Compiler;
 use crate::assignments::UNASSIGNED;
 use crate::code::{Place, RowTarget, Typing};
 use crate::field::{Field, FullType};
@@ -24,7 +24,7 @@ impl Compiler<'_> {
     fn check_of(&mut self, declared: DataType) -> Result<DomainCheck> {
         let check = domain_check(self.catalog, declared)?;
         if check.calls_functions() {
-            self.sites = Sites::Many;
+            self.note_unknown_sites();
         }
         Ok(check)
     }
