@@ -133,20 +133,14 @@ impl Connections {
     }
 
     /// Registers the connection at its first use.
-    pub(super) fn enter(&self, gateway: &Weak<Gateway>, info: &Rc<ConnInfo>) -> Rc<Connection> {
+    pub(super) fn enter(&self, gateway: &Gateway, info: &Rc<ConnInfo>) -> Rc<Connection> {
         let mut connections = self.connections.borrow_mut();
         let new = || {
-            let (order, partitions) = (Rc::default(), self.cluster.placement.partitions());
-            let (gateway, counter) = (Weak::clone(gateway), Rc::clone(&self.counter));
+            let (order, routes) = (Rc::default(), gateway.routes());
+            let (gateway, counter) = (Weak::clone(&gateway.this), Rc::clone(&self.counter));
             Rc::new(Connection {
                 info: Rc::clone(info),
-                calls: Calls::new(
-                    gateway,
-                    counter,
-                    Rc::clone(info),
-                    Rc::clone(&order),
-                    partitions,
-                ),
+                calls: Calls::new(gateway, counter, Rc::clone(info), Rc::clone(&order), routes),
                 order,
                 explicit: RefCell::default(),
                 locks: SessionLocks::default(),

@@ -25,7 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::counting::latency_us;
 use super::forward::{Attempt, oldest_awaited, window_of};
-use super::late_requests::LateRequests;
+use super::late_requests::{LateRequests, Routes};
 use super::order::{Order, Ticket};
 use super::plans::{CachedPlan, work_of};
 use super::submit::{Txn, failed};
@@ -122,14 +122,14 @@ impl Calls {
         counter: Rc<StatementCounter>,
         info: Rc<ConnInfo>,
         order: Rc<Order>,
-        partitions: u32,
+        routes: Routes,
     ) -> Rc<Self> {
         Rc::new_cyclic(|this| Self {
             gateway,
             counter,
             info,
             order,
-            late: LateRequests::new(partitions),
+            late: LateRequests::new(routes),
             slots: RefCell::default(),
             first: Cell::new(0),
             reported: Cell::new(0),
@@ -392,7 +392,7 @@ impl DirectCalls for Calls {
             return None;
         }
         let gateway = self.gateway.upgrade()?;
-        if session.is_some() && self.late.is_next_suspect(gateway.placement.partitions()) {
+        if session.is_some() && self.late.is_next_suspect(gateway.routes()) {
             return None;
         }
         let mut work = self.work(&gateway, statement)?;

@@ -1,4 +1,5 @@
-//! Finds the requests that may have run before a repartitioning, without their client saying so.
+//! Finds the requests that may have run before a repartitioning or the move of a table, without
+//! their client saying so.
 //!
 //! A client may give up on a connection, and repeat its requests on another. The originals can
 //! still arrive after the switch, and would then run in partitions that lack their stored responses
@@ -8,29 +9,48 @@ use std::cell::Cell;
 
 use kernel_replication::partition::REQUEST_WINDOW;
 
+use super::Gateway;
+
+/// Differs after each switch to a copy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Routes {
+    partitions: u32,
+    last_copy: Option<u32>,
+}
+
+impl Gateway {
+    #[inline]
+    pub(super) fn routes(&self) -> Routes {
+        Routes {
+            partitions: self.placement.partitions(),
+            last_copy: self.schema.borrow_catalog().last_copy(),
+        }
+    }
+}
+
 /// The state of one connection.
 pub struct LateRequests {
-    partitions: Cell<u32>,
+    routes: Cell<Routes>,
     left: Cell<u64>,
 }
 
 impl LateRequests {
-    pub fn new(partitions: u32) -> Self {
+    pub fn new(routes: Routes) -> Self {
         Self {
-            partitions: Cell::new(partitions),
+            routes: Cell::new(routes),
             left: Cell::new(0),
         }
     }
 
     /// True if the next request with an id must first be looked up in all partitions.
     #[inline]
-    pub fn is_next_suspect(&self, partitions: u32) -> bool {
-        self.left.get() > 0 || self.partitions.get() != partitions
+    pub fn is_next_suspect(&self, routes: Routes) -> bool {
+        self.left.get() > 0 || self.routes.get() != routes
     }
 
     /// As `is_next_suspect`, and counts the request.
-    pub fn admit(&self, partitions: u32) -> bool {
-        if self.partitions.replace(partitions) != partitions {
+    pub fn admit(&self, routes: Routes) -> bool {
+        if self.routes.replace(routes) != routes {
             self.left.set(REQUEST_WINDOW);
         }
         self.left.replace(self.left.get().saturating_sub(1)) > 0
@@ -43,9 +63,16 @@ mod tests {
 
     #[test]
     fn one_window_of_requests_is_suspect_after_a_switch() {
-        let late = LateRequests::new(4);
-        assert!(!late.is_next_suspect(4) && !late.admit(4));
-        assert!((0..REQUEST_WINDOW).all(|_| late.is_next_suspect(6) && late.admit(6)));
-        assert!(!late.is_next_suspect(6) && !late.admit(6));
+        let [first, grown, moved] =
+            [(4, None), (6, None), (6, Some(70))].map(|(partitions, last_copy)| Routes {
+                partitions,
+                last_copy,
+            });
+        let late = LateRequests::new(first);
+        assert!(!late.is_next_suspect(first) && !late.admit(first));
+        for next in [grown, moved] {
+            assert!((0..REQUEST_WINDOW).all(|_| late.is_next_suspect(next) && late.admit(next)));
+            assert!(!late.is_next_suspect(next) && !late.admit(next));
+        }
     }
 }

@@ -267,7 +267,7 @@ impl Gateway {
     }
 
     fn connection(&self, info: &Rc<ConnInfo>) -> Rc<Connection> {
-        self.connections.enter(&self.this, info)
+        self.connections.enter(self, info)
     }
 
     /// The gateway itself, for a future that outlives the call.

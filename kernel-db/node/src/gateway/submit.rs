@@ -97,7 +97,7 @@ impl Gateway {
             Err(error) => return async move { Err(error.into()) }.boxed_local(),
         };
         let connection = self.connection(info);
-        let is_late = session.is_some() && connection.calls.late.admit(self.placement.partitions());
+        let is_late = session.is_some() && connection.calls.late.admit(self.routes());
         let began = Instant::now();
         let txn = Rc::new(Txn {
             work: work_of(&plans, bound.into_iter().map(|b| b.params), info.context()),
@@ -279,8 +279,10 @@ impl Gateway {
     fn plan_again(&self, txn: &mut Txn) -> Result<()> {
         let catalog = self.schema.catalog();
         for plan in &mut txn.plans {
-            // I11: its client may have repeated it on another connection before a repartitioning.
-            txn.may_repeat |= txn.session.is_some() && !plan.catalog.routes_like(&catalog);
+            // I11: its client may have repeated it on another connection before rows moved.
+            let have_rows_moved = !plan.catalog.routes_like(&catalog)
+                || plan.catalog.last_copy() != catalog.last_copy();
+            txn.may_repeat |= txn.session.is_some() && have_rows_moved;
             *plan = self.current_shape(plan, &catalog, &txn.described)?;
         }
         txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec), txn.context());

@@ -420,9 +420,17 @@ impl Change<'_> {
         let names = |object: Option<&Object>| object.map(Object::name_keys).unwrap_or_default();
         let (old_names, new_names) = (names(old), names(new.as_ref()));
         let moved = old_names.symmetric_difference(&new_names).copied();
-        for key in moved.chain([Key::object(oid)]) {
+        for key in moved {
             self.access.want(Lock::Catalog(key), Mode::Exclusive);
         }
+        // The record of a table's move does not wait for the schema changes in its database.
+        let table_move = |object: Option<&Object>| object?.as_database()?.layout?.table_move;
+        let mode = if table_move(old) == table_move(new.as_ref()) {
+            Mode::Exclusive
+        } else {
+            Mode::Amend
+        };
+        self.access.want(Lock::Catalog(Key::object(oid)), mode);
         if let Some(meta) = new.as_ref().map(Object::meta) {
             for &used in meta.depends.iter().chain([&meta.parent]) {
                 self.access

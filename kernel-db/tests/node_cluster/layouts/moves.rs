@@ -155,6 +155,22 @@ async fn a_move_waits_for_a_writer_and_starts_over_after_a_schema_change_or_a_ca
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_move_does_not_wait_for_a_schema_change_in_the_default_database() {
+    let cluster = Cluster::steady(1, 4, 1, Durability::Memory);
+    let client = shop(&cluster).await;
+    run(&client, TABLE).await;
+    let other = cluster.connect(1).await;
+    let open = "BEGIN; CREATE SCHEMA s; CREATE TABLE s.u AS SELECT generate_series(1, 9) AS k";
+    run(&other, open).await;
+    run(&client, SPREAD).await;
+    run(&other, "ALTER DATABASE dbos SET work_mem = '8MB'; COMMIT").await;
+    assert_eq!(query(&other, "SELECT sum(k) FROM s.u").await, "45");
+    assert_eq!(layout(&client, "t").await, "spread");
+    run(&client, HOME).await;
+    assert_eq!(sum(&client).await, 5050);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_branch_that_is_older_than_a_move_is_merged_row_by_row() {
     let cluster = Cluster::steady(1, 4, 1, Durability::Memory);
     let client = shop(&cluster).await;

@@ -40,6 +40,11 @@ const EXCLUSIVE: RowLock = RowLock {
     mode: LockMode::Update,
     wait: WaitPolicy::Wait,
 };
+/// The lock on the layout for the move of a table. Schema changes in the default database pass it.
+const AMEND: RowLock = RowLock {
+    mode: LockMode::NoKeyUpdate,
+    wait: WaitPolicy::Wait,
+};
 
 fn slot_copy(layout: Layout, growth: Growth) -> SlotCopy {
     SlotCopy {
@@ -59,9 +64,9 @@ fn bounds(timeout: Duration) -> Bounds {
 }
 
 /// Locks the default database, which holds the layout.
-async fn lock_layout(txn: &Explicit, bounds: &Bounds) -> Result<()> {
+async fn lock_layout(txn: &Explicit, lock: RowLock, bounds: &Bounds) -> Result<()> {
     let key = catalog_lock_key(Key::object(DEFAULT_DATABASE));
-    txn.lock_names(vec![key], EXCLUSIVE, bounds).await
+    txn.lock_names(vec![key], lock, bounds).await
 }
 
 /// Starts, runs and cancels the move to more partitions.
@@ -87,9 +92,13 @@ impl Repartitioning {
     }
 
     /// Begins a schema change. Afterwards the catalogue is the newest, and stays so.
-    async fn lock_for_layout(&self, bounds: &Bounds) -> Result<(Explicit, Option<Bytes>)> {
+    async fn lock_for_layout(
+        &self,
+        lock: RowLock,
+        bounds: &Bounds,
+    ) -> Result<(Explicit, Option<Bytes>)> {
         let txn = self.txns.begin(0);
-        lock_layout(&txn, bounds).await?;
+        lock_layout(&txn, lock, bounds).await?;
         self.schema.refresh(bounds.end().into()).await?;
         let version_row = txn.lock_version(bounds).await?;
 

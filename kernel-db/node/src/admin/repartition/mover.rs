@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
 
-use super::{EXCLUSIVE, Repartitioning, bounds, lock_layout, slot_copy};
+use super::{AMEND, EXCLUSIVE, Repartitioning, bounds, lock_layout, slot_copy};
 use kernel_base::error::{Error, Result};
 use kernel_host::peers::placement::SYSTEM;
 use kernel_replication::txn::messages::{Write, user_table_of};
@@ -268,12 +268,14 @@ impl Mover<'_> {
         };
         check()?;
         let locked = async {
-            lock_layout(txn, bounds).await?;
             if let Goal::Table(goal) = self.goal {
+                lock_layout(txn, AMEND, bounds).await?;
                 let catalog = job.schema.catalog();
                 let oid = catalog.moving_table(goal).ok_or_else(ended)?.meta.oid;
                 let name = catalog_lock_key(Key::object(oid));
                 txn.lock_names(vec![name], EXCLUSIVE, bounds).await?;
+            } else {
+                lock_layout(txn, EXCLUSIVE, bounds).await?;
             }
             txn.freeze(&self.copy, bounds).await?;
             txn.lock_version(bounds).await

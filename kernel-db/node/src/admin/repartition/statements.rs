@@ -9,7 +9,7 @@ use futures::future::LocalBoxFuture;
 
 use super::Repartitioning;
 use super::record::Record;
-use super::{bounds, slot_copy};
+use super::{EXCLUSIVE, bounds, slot_copy};
 use crate::admin::statement::{description, one_row};
 use kernel_base::branch::registry::Kind;
 use kernel_base::error::{Error, Result};
@@ -151,7 +151,7 @@ impl Repartitioning {
         if !self.needs_growth(partitions, pace)? {
             return Ok(());
         }
-        let (mut txn, version_row) = self.lock_for_layout(bounds).await?;
+        let (mut txn, version_row) = self.lock_for_layout(EXCLUSIVE, bounds).await?;
         if !self.needs_growth(partitions, pace)? {
             return Ok(());
         }
@@ -187,7 +187,7 @@ impl Repartitioning {
     }
 
     async fn cancel_growth(&self, bounds: &Bounds) -> Result<()> {
-        let (mut txn, version_row) = self.lock_for_layout(bounds).await?;
+        let (mut txn, version_row) = self.lock_for_layout(EXCLUSIVE, bounds).await?;
         let (catalog, mut layout) = (self.schema.catalog(), self.layout());
         let Some(growth) = layout.growth.take() else {
             return Ok(());

@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use super::mover::{Goal, Mover, STEP_TIMEOUT, Switch, ended};
-use super::{Repartitioning, STEP_KEYS, bounds, lock_layout};
+use super::{AMEND, Repartitioning, STEP_KEYS, bounds, lock_layout};
 use kernel_base::error::Result;
 use kernel_replication::txn_manager::SlotCopy;
 use kernel_sql::catalog::{Catalog, Layout, TableMove};
@@ -44,7 +44,7 @@ impl Mover<'_> {
     async fn add_cursors(&self) -> Result<()> {
         let bounds = bounds(STEP_TIMEOUT);
         let mut txn = self.job.txns.begin(0);
-        lock_layout(&txn, &bounds).await?;
+        lock_layout(&txn, AMEND, &bounds).await?;
         self.job.schema.refresh(bounds.end().into()).await?;
         if !self.is_wanted() {
             return Err(ended());
@@ -54,9 +54,10 @@ impl Mover<'_> {
     }
 
     /// The schema change that removes the record of the move.
-    fn without_move(&self, catalog: &Arc<Catalog>) -> Result<Uncommitted> {
+    fn without_move(&self, catalog: &Arc<Catalog>, last_copy: Option<u32>) -> Result<Uncommitted> {
         let layout = Layout {
             table_move: None,
+            last_copy,
             ..self.layout
         };
         Uncommitted::with_layout(catalog, layout)
@@ -64,13 +65,13 @@ impl Mover<'_> {
 
     async fn discard(&self) -> Result<()> {
         let bounds = bounds(STEP_TIMEOUT);
-        let (mut txn, version_row) = self.job.lock_for_layout(&bounds).await?;
+        let (mut txn, version_row) = self.job.lock_for_layout(AMEND, &bounds).await?;
         if self.job.layout() != self.layout {
             return Err(ended());
         }
         txn.end_copy(&self.copy, &bounds).await?;
         let catalog = self.job.schema.catalog();
-        let mut change = self.without_move(&catalog)?;
+        let mut change = self.without_move(&catalog, self.layout.last_copy)?;
         discard_copies(&mut change, &self.copies.borrow());
         let mut rows = commit_rows(&change, &catalog, version_row.as_deref(), 0)?;
         rows.summary = Some("gave up changing the layout of a table".to_string());
@@ -84,7 +85,7 @@ impl Mover<'_> {
             let copies = Copies::from([(goal.source, goal.copy)]);
             self.copy_row_ids(&mut switch, &copies, ROW_ID_GAP).await?;
         }
-        let mut change = self.without_move(&catalog)?;
+        let mut change = self.without_move(&catalog, Some(goal.copy))?;
         switch_to_copy(&mut change, table, goal.copy, goal.home);
         // A rollback may need the old rows.
         let due_us = self.job.schema.garbage_due_us();

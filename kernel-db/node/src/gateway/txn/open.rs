@@ -237,6 +237,7 @@ impl OpenTxn {
             let mode = match mode {
                 Mode::Use => LockMode::KeyShare,
                 Mode::Share => LockMode::Share,
+                Mode::Amend => LockMode::NoKeyUpdate,
                 Mode::Exclusive => LockMode::Update,
             };
             let Some(lock) = branch_ddl::own_lock(*lock, branch_of(&self.env), catalog)? else {

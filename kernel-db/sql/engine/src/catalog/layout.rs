@@ -20,6 +20,9 @@ pub struct Layout {
     /// The change of a table's layout that is under way. It excludes a repartitioning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table_move: Option<TableMove>,
+    /// [`TableMove::copy`] of the latest move that has succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_copy: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +46,7 @@ impl Layout {
             partitions,
             growth: None,
             table_move: None,
+            last_copy: None,
         }
     }
 }
@@ -69,6 +73,10 @@ impl Catalog {
 
     pub fn table_move(&self) -> Option<TableMove> {
         self.layout?.table_move
+    }
+
+    pub fn last_copy(&self) -> Option<u32> {
+        self.layout?.last_copy
     }
 
     /// The table of a move. None if the move can no longer succeed.

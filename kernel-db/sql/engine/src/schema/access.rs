@@ -29,6 +29,8 @@ pub enum Mode {
     Use,
     /// Also keeps writers out of a table.
     Share,
+    /// Changes an object in a way that does not concern those who `Use` it.
+    Amend,
     Exclusive,
 }
 
