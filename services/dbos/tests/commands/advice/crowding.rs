@@ -1,10 +1,13 @@
 //! The problems of a database that needs more than its one partition.
 
+use futures::future::join_all;
 use testkit::sql::try_connect;
 
 use super::Scene;
 
 const CLIENTS: usize = 4;
+/// Statements in flight on a connection. They keep the partition busy while its client is not.
+const WINDOW: usize = 16;
 
 pub fn outgrow_the_memory(scene: &mut Scene) {
     scene.shell("dbos cluster up --nodes 1 --partitions 2 --durability memory && dbos down");
@@ -33,14 +36,17 @@ pub fn saturate_a_database(scene: &mut Scene) {
     let scan = async move || {
         let client = try_connect(&url).await?;
         let statement = client.prepare("SELECT max(md5(k::text)) FROM t").await?;
-        while !client.is_closed() {
-            let _ = client.execute(&statement, &[]).await;
-        }
+        let repeat = async || {
+            while !client.is_closed() {
+                let _ = client.execute(&statement, &[]).await;
+            }
+        };
+        join_all((0..WINDOW).map(|_| repeat())).await;
         Ok::<_, tokio_postgres::Error>(())
     };
     std::thread::spawn(move || {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let clients = futures::future::join_all((0..CLIENTS).map(|_| scan()));
+        let clients = join_all((0..CLIENTS).map(|_| scan()));
         runtime.enable_all().build().unwrap().block_on(clients);
     });
 }
