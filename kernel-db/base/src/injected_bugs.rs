@@ -94,6 +94,8 @@ pub enum InjectedBug {
     AbandonedWaitKept,
     /// A schema change takes its table's lock in one partition, and misses the writers of others.
     TableLockedInOnePartition,
+    /// A schema change takes the lock of a table with a home in the first partition.
+    TableLockedOutsideHome,
     /// Two transactions may read the same head of the log of notifications, and overwrite each other.
     LogHeadShared,
     /// A snapshot that is taken under a lock misses the commit of the lock's last holder.
@@ -159,7 +161,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 60] = [
+    pub const ALL: [(&'static str, InjectedBug); 61] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -209,6 +211,7 @@ impl InjectedBug {
             "table-locked-in-one-partition",
             Self::TableLockedInOnePartition,
         ),
+        ("table-locked-outside-home", Self::TableLockedOutsideHome),
         ("log-head-shared", Self::LogHeadShared),
         (
             "snapshot-before-last-holder",

@@ -40,7 +40,10 @@ impl Explicit {
         bounds: &'a Bounds,
     ) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            let injected = &self.manager.config.injected;
+            let is_misplaced = injected.is(InjectedBug::TableLockedOutsideHome);
             for (home, tables) in self.manager.by_home(tables) {
+                let home = home.map(|home| if is_misplaced { 1 } else { home });
                 let groups = home.map_or_else(|| self.partition_groups(), |home| vec![home]);
                 self.lock_tables_in(&groups, &tables, lock, bounds).await?;
             }

@@ -194,6 +194,7 @@ pub struct Clients {
     /// False: a crossing operation reads both lists, or writes both.
     mixes_steps: bool,
     changes_schema: bool,
+    has_home: bool,
     moves_slots: bool,
     takes_values: bool,
     notifies: bool,
@@ -261,6 +262,7 @@ impl Clients {
             focus_permille: plan.focus_permille(),
             mixes_steps: !plan.slow_readers(),
             changes_schema: plan.changes_schema(),
+            has_home: plan.has_home(),
             moves_slots: plan.moves_slots(),
             takes_values: plan.takes_values(),
             notifies: plan.notifies(),

@@ -127,6 +127,7 @@ fn of_groups() -> Vec<Kept> {
         kept("local-deadlocks-only", 0, true, true, 5000, &[]).at(1),
         kept("abandoned-wait-kept", 0, true, true, 2000, &[]),
         kept("table-locked-in-one-partition", 0, true, true, 2000, &[]),
+        kept("table-locked-outside-home", 0, true, true, 2000, &[]),
         kept("log-head-shared", 0, true, true, 3000, &[]).at(2),
         kept("snapshot-before-last-holder", 0, true, true, 3000, &[]).at(21),
         kept("resolved-writes-not-copied", 0, true, true, 6000, &[]),

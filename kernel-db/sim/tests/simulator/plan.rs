@@ -314,7 +314,16 @@ impl Plan {
 
     /// A table's schema changes beside its writers.
     pub fn changes_schema(&self) -> bool {
-        self.fault_seed % 16 == 8 || self.sought == Some(InjectedBug::TableLockedInOnePartition)
+        self.fault_seed % 16 == 8
+            || self.sought == Some(InjectedBug::TableLockedInOnePartition)
+            || self.has_home()
+    }
+
+    /// The table of the schema changes lives in one partition.
+    pub fn has_home(&self) -> bool {
+        self.sought.map_or(self.fault_seed % 32 == 24, |bug| {
+            bug == InjectedBug::TableLockedOutsideHome
+        })
     }
 
     /// The movers that wait for the schema's lock can fill a partition's whole queue, so few

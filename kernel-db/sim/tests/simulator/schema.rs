@@ -1,35 +1,43 @@
 //! Schema changes beside writers. Every row of one table holds the schema version that it was
 //! written for, and a schema change rewrites all rows. So a row of any other version than the
 //! current one shows a writer that a schema change has missed.
+//!
+//! In some runs the table has a home. Only that partition then gets its lock and the version row.
 
 use std::rc::Rc;
 
-use super::load::{decode, encode, key, row_of, slot_of};
+use super::load::{decode, encode, group_of, key, row_of, slot_of};
 use super::rng::Rng;
 use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::{FIRST_VERSION, next_row, version_of};
+use kernel_base::transaction::Slot;
 use kernel_replication::partition::{Budget, RowLock, Scan, Store};
 use kernel_replication::txn::messages::{LockMode, WaitPolicy, schema_version_key};
 use kernel_replication::txn_manager::{Body, Bounds, Isolation, Job, Task, TxnManager};
 
 pub const VERSIONED: u32 = 119;
 const ROWS: u64 = 12;
+/// Rows whose numbers differ by this have the same slot.
+const SLOTS: u64 = 840;
+/// A home outside the first group, which also serves as the system group.
+pub const HOME: Slot = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SchemaJob {
     /// Writes a row in a single-partition transaction.
     Update(u64),
     /// Writes a row in an explicit transaction, without reading or locking it.
-    Insert(u64),
-    Alter,
+    Insert(u64, Option<Slot>),
+    Alter(Option<Slot>),
 }
 
 impl SchemaJob {
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub fn draw(rng: &mut Rng, home: Option<Slot>) -> Self {
+        let row = |n: u64| home.map_or(n, |home| n * SLOTS + u64::from(home));
         match rng.range(0, 5) {
-            0 => Self::Alter,
-            1 | 2 => Self::Update(rng.range(0, ROWS)),
-            _ => Self::Insert(rng.range(0, ROWS)),
+            0 => Self::Alter(home),
+            1 | 2 => Self::Update(row(rng.range(0, ROWS))),
+            _ => Self::Insert(row(rng.range(0, ROWS)), home),
         }
     }
 }
@@ -56,6 +64,7 @@ pub fn update(row: u64, store: &mut dyn Store) -> Result<()> {
 struct Statement {
     row: Option<u64>,
     version: u64,
+    home: Option<Slot>,
 }
 
 impl Body for Statement {
@@ -71,10 +80,10 @@ impl Body for Statement {
         }
         let all = Scan {
             from: &key((VERSIONED, 0)),
-            to: &key((VERSIONED, ROWS)),
+            to: &key((VERSIONED, ROWS * SLOTS)),
             reverse: false,
             limit: 2 * ROWS as usize,
-            slot: None,
+            slot: self.home,
         };
         let mut rows = Vec::new();
         store.scan(all, &mut rows)?;
@@ -95,14 +104,22 @@ pub async fn run(
     bounds: &Bounds,
     think: impl FnOnce() -> Task<()>,
 ) -> Result<()> {
+    let (SchemaJob::Insert(_, home) | SchemaJob::Alter(home)) = job else {
+        unreachable!("{job:?} runs in its partition");
+    };
+    manager.set_homes(Box::new(move |table| home.filter(|_| table == VERSIONED)));
+    let concerned: Vec<u32> = match home {
+        Some(home) => vec![group_of(home.into(), groups)],
+        None => (1..=groups).collect(),
+    };
     let statement = |row, version| Job {
-        body: Statement { row, version },
-        scope: (1..=groups).collect(),
+        body: Statement { row, version, home },
+        scope: concerned.iter().copied().collect(),
         read_only: false,
         bounds: bounds.clone(),
     };
     let mut txn = manager.begin(0);
-    if let SchemaJob::Insert(row) = job {
+    if let SchemaJob::Insert(row, _) = job {
         // The plan is outdated until no leader reports a later version.
         let (mut planned, mark) = (0, txn.savepoint());
         while planned < txn.schema_version().max(FIRST_VERSION) {
@@ -124,7 +141,8 @@ pub async fn run(
     let rewritten = txn.run(statement(None, version), Isolation::ReadCommitted);
     rewritten.await?;
     think().await;
-    let row = txn.lock_version(bounds).await?;
-    txn.write_schema(&next_row(row.as_deref(), &[]), Vec::new());
+    let row = txn.lock_system_version(bounds).await?;
+    txn.lock_version_in(&concerned, bounds).await?;
+    txn.write_schema_in(&concerned, &next_row(row.as_deref(), &[]), Vec::new());
     txn.commit(&[], bounds).await.map(drop)
 }

@@ -117,8 +117,11 @@ impl World {
                 (Job::NextValues(_), Known::Done(values)) => {
                     self.totals.add("sequence values", values.len() as u64);
                 }
-                (Job::Schema(SchemaJob::Alter), Known::Done(_)) => {
+                (Job::Schema(SchemaJob::Alter(None)), Known::Done(_)) => {
                     self.totals.add("schema changes", 1);
+                }
+                (Job::Schema(SchemaJob::Alter(Some(_))), Known::Done(_)) => {
+                    self.totals.add("schema changes in a home", 1);
                 }
                 (Job::Slots(SlotJob::Move), Known::Done(_)) => self.totals.add("slot moves", 1),
                 (Job::Branch(job), Known::Done(_))

@@ -8,7 +8,7 @@ use crate::load::{
 use crate::notify::NotifyJob;
 use crate::ranks;
 use crate::rng::Rng;
-use crate::schema::SchemaJob;
+use crate::schema::{HOME, SchemaJob};
 use crate::sequences::NextValues;
 use crate::slots::SlotJob;
 
@@ -98,7 +98,8 @@ impl Clients {
     /// A schema change, a slot move, a sequence, a notification or an advisory lock, in some runs.
     fn beside_rows(&self, op: u64, rng: &mut Rng) -> Option<Job> {
         if self.changes_schema && rng.range(0, 3) == 0 {
-            return Some(Job::Schema(SchemaJob::draw(rng)));
+            let home = self.has_home.then_some(HOME);
+            return Some(Job::Schema(SchemaJob::draw(rng, home)));
         }
         if self.moves_slots && rng.range(0, 2) == 0 {
             return Some(Job::Slots(SlotJob::draw(rng)));
