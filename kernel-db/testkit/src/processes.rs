@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio_postgres::Client;
 
 use crate::wait::POLL;
@@ -113,10 +113,16 @@ impl NodeProcesses {
         self.take(id).wait().expect("the node's exit status").code()
     }
 
+    /// After `STOP` it waits, because the node's threads go on until one of them takes the signal.
     pub fn signal(&self, id: u64, signal: Signal) {
         let child = self.children.get(&id);
         let child = child.unwrap_or_else(|| panic!("node {id} is not running"));
-        kill_process(Pid::from_child(child), signal).expect("a signal to a child");
+        let pid = Pid::from_child(child);
+        kill_process(pid, signal).expect("a signal to a child");
+        if signal == Signal::STOP {
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), options).expect("the node's state");
+        }
     }
 
     /// Waits for a node that is about to end. Returns its exit code.
