@@ -233,7 +233,12 @@ impl Pending {
     fn send_reads(&mut self, ctx: &mut ExecCtx<'_>) {
         self.joined.clear();
         let (calls, _) = std::mem::take(&mut self.calls);
-        for draft in self.reads.take().into_iter().chain(calls) {
+        let reads = self.reads.take();
+        // The store repeats a run that has guessed, and its client sees nothing of it.
+        if ctx.store.guesses() > 0 {
+            return;
+        }
+        for draft in reads.into_iter().chain(calls) {
             if !ctx.store.journal_reads(draft.entry())
                 && let Some(system) = ctx.system
             {
