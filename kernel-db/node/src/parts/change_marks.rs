@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Schema};
 use crate::gateway::Connections;
 use kernel_base::error::{Error, Result};
 use kernel_host::peers::Marks;
@@ -38,12 +38,17 @@ impl ChangeMarks {
     }
 
     /// Runs until the node stops.
-    pub async fn follow(self: Arc<Self>, cluster: Rc<Cluster>, connections: Rc<Connections>) {
+    pub async fn follow(
+        self: Arc<Self>,
+        cluster: Rc<Cluster>,
+        schema: Rc<Schema>,
+        connections: Rc<Connections>,
+    ) {
         let mut pushed = None;
         let mut pushed_at = Instant::now();
         loop {
             kernel_host::metronome::pause(INTERVAL).await;
-            let own = of_replicas(&cluster);
+            let own = of_replicas(&cluster, schema.borrow_catalog().version);
             cluster.peers.set_marks(own);
             let marks = own.and_then(|own| of_cluster(&cluster, own));
             *self.0.lock().unwrap_or_else(PoisonError::into_inner) = marks;
@@ -61,9 +66,10 @@ impl ChangeMarks {
 }
 
 /// The marks of this node's replicas. None if one of them knows no leader.
-fn of_replicas(cluster: &Cluster) -> Option<Marks> {
+fn of_replicas(cluster: &Cluster, schema_version: u64) -> Option<Marks> {
     let mut topology = DefaultHasher::new();
-    let mut log = 0_u64;
+    // A schema change may write to no partition.
+    let mut log = schema_version;
     for group in cluster.placement.partition_groups() {
         if let Some(role) = cluster.event_loop.role(group) {
             (group, role.leader?).hash(&mut topology);

@@ -63,7 +63,11 @@ impl Parts {
             view.clone(),
         );
         let reads = Arc::clone(&view.reads);
-        spawn_local(Arc::clone(&view.marks).follow(Rc::clone(&cluster), Rc::clone(&connections)));
+        spawn_local(Arc::clone(&view.marks).follow(
+            Rc::clone(&cluster),
+            Rc::clone(&schema),
+            Rc::clone(&connections),
+        ));
         let views = system_views(view, Rc::clone(&status));
         let gateway = Gateway::new(
             &cluster,
