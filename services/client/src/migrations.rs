@@ -29,8 +29,10 @@ const UNCHECKED_BODIES: &str = "SET LOCAL check_function_bodies = off;\n";
 /// A service keeps its users' rights in rows, which have their own past. Its new grants, policies and
 /// procedures must therefore not close the older snapshots.
 const UNDATED_RIGHTS: &str = "SET LOCAL dbos_rights.undated = on;\n";
-/// A service has chosen its partition keys, and its client routes by them.
-const SPREAD_TABLES: &str = "SET LOCAL dbos.layout = spread;\n";
+/// A service has chosen its partition keys, and its client routes by them. During an upgrade, a
+/// node may lack the setting.
+const SPREAD_TABLES: &str = "SELECT set_config('dbos.layout', 'spread', true) \
+    WHERE current_setting('dbos.layout', true) IS NOT NULL;\n";
 const DEFINITION: &str = "CREATE OR REPLACE FUNCTION ";
 /// The objects whose names are in `$1`: the name, the schema, and whether the search path finds it.
 const TABLES: &str = "SELECT relname::text, \
