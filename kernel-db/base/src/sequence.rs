@@ -55,7 +55,7 @@ pub struct SequenceRow {
     #[prost(uint64, tag = "2")]
     pub version: u64,
     /// The position lies ahead of the values that were handed out. The leader that wrote it knows
-    /// the exact one. Everybody else continues after it.
+    /// the exact one. A later leader continues after it.
     #[prost(bool, tag = "3")]
     pub is_ceiling: bool,
 }

@@ -136,11 +136,16 @@ impl Connections {
     pub(super) fn enter(&self, gateway: &Gateway, info: &Rc<ConnInfo>) -> Rc<Connection> {
         let mut connections = self.connections.borrow_mut();
         let new = || {
-            let (order, routes) = (Rc::default(), gateway.routes());
-            let (gateway, counter) = (Weak::clone(&gateway.this), Rc::clone(&self.counter));
+            let order = Rc::default();
             Rc::new(Connection {
                 info: Rc::clone(info),
-                calls: Calls::new(gateway, counter, Rc::clone(info), Rc::clone(&order), routes),
+                calls: Calls::new(
+                    Weak::clone(&gateway.this),
+                    Rc::clone(&self.counter),
+                    Rc::clone(info),
+                    Rc::clone(&order),
+                    gateway.routes(),
+                ),
                 order,
                 explicit: RefCell::default(),
                 locks: SessionLocks::default(),

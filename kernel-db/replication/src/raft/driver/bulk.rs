@@ -75,7 +75,7 @@ impl Driver {
         (!bulk.held.is_empty()).then(|| bulk.due_us.min(overdue_us))
     }
 
-    /// Somebody may wait for a late follower. It gets what is held, and the next entries at once.
+    /// A reader may wait for a late follower, which gets what is held and the next entries at once.
     pub fn hurry_followers(&mut self) {
         self.bulk.hurry_until_us = self.now_us + self.config.tick_us / SENDS_PER_TICK;
     }
