@@ -20,7 +20,8 @@ pub fn first_unused(replicas: &[Replica]) -> Result<Option<u32>> {
         return Ok(None);
     };
     let mut highest = leading_id(&row.value);
-    let (from, to) = (FIRST_TABLE_ID.to_be_bytes(), ID_MAX.to_be_bytes());
+    let from = FIRST_TABLE_ID.to_be_bytes();
+    let to = ID_MAX.to_be_bytes();
     for replica in replicas {
         let mut last = Vec::new();
         replica.store.scan(&from, &to, true, 1, &mut last)?;

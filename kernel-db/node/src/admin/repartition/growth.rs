@@ -45,7 +45,8 @@ impl Mover<'_> {
         growth: Growth,
         change: impl FnOnce(&mut Record) -> Result<()>,
     ) -> Result<()> {
-        let (mut txn, bounds) = (self.job.txns.begin(0), bounds(STEP_TIMEOUT));
+        let mut txn = self.job.txns.begin(0);
+        let bounds = bounds(STEP_TIMEOUT);
         let record = Record::lock(&txn, growth, &bounds).await?;
         let mut record = record.ok_or_else(ended)?;
         change(&mut record)?;
