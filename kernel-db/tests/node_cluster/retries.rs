@@ -38,6 +38,32 @@ async fn i11_a_retry_finds_its_first_attempt_although_the_schema_has_changed() {
     }
 }
 
+/// The client gives up on a connection and repeats a request on another. The original arrives last.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn i11_a_late_original_does_not_run_again_after_its_row_has_moved() {
+    let cluster = Cluster::steady(1, 4, 1, Durability::Memory);
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    let table = "CREATE TABLE h (k int4 PRIMARY KEY, j int4 NOT NULL, v int4)";
+    query(&client, table).await;
+    query(&client, "INSERT INTO h VALUES (1, 2, 0)").await;
+    let add = "UPDATE h SET v = v + 1 WHERE k = 1 AND j = 2 RETURNING v";
+    let changes = [
+        "BEGIN; ALTER TABLE h DROP CONSTRAINT h_pkey, ADD PRIMARY KEY (j); COMMIT",
+        "BEGIN; ALTER TABLE h SET (dbos.layout = home); COMMIT",
+        "ALTER TABLE h SET (dbos.layout = spread)",
+    ];
+    for (round, change) in (1..).zip(changes) {
+        let abandoned = connect(&cluster, round * 10).await;
+        query(&abandoned, "UPDATE h SET v = v WHERE k = 1 AND j = 2").await;
+        let repeated = query(&connect(&cluster, round * 10 + 1).await, add).await;
+        assert_eq!(repeated, round.to_string());
+        query(&client, change).await;
+        assert_eq!(query(&abandoned, add).await, repeated, "{change}");
+    }
+    assert_eq!(query(&client, "SELECT v FROM h").await, "3");
+}
+
 /// A change of the schema cuts a query into several requests, of which a client can name the first only.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn i11_a_query_that_is_cut_runs_once() {

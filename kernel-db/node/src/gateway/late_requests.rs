@@ -1,5 +1,5 @@
-//! Finds the requests that may have run before a repartitioning or the move of a table, without
-//! their client saying so.
+//! Finds the requests that may have run before rows changed their partitions, without their client
+//! saying so. Rows do that in a repartitioning, and when a table gets another layout or key.
 //!
 //! A client may give up on a connection, and repeat its requests on another. The originals can
 //! still arrive after the switch, and would then run in partitions that lack their stored responses
@@ -15,7 +15,7 @@ use super::Gateway;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Routes {
     partitions: u32,
-    last_copy: Option<u32>,
+    moved_version: u64,
 }
 
 impl Gateway {
@@ -23,7 +23,7 @@ impl Gateway {
     pub(super) fn routes(&self) -> Routes {
         Routes {
             partitions: self.placement.partitions(),
-            last_copy: self.schema.borrow_catalog().last_copy(),
+            moved_version: self.schema.borrow_catalog().moved_version,
         }
     }
 }
@@ -64,9 +64,9 @@ mod tests {
     #[test]
     fn one_window_of_requests_is_suspect_after_a_switch() {
         let [first, grown, moved] =
-            [(4, None), (6, None), (6, Some(70))].map(|(partitions, last_copy)| Routes {
+            [(4, 0), (6, 0), (6, 70)].map(|(partitions, moved_version)| Routes {
                 partitions,
-                last_copy,
+                moved_version,
             });
         let late = LateRequests::new(first);
         assert!(!late.is_next_suspect(first) && !late.admit(first));

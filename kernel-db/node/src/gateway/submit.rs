@@ -281,7 +281,7 @@ impl Gateway {
         for plan in &mut txn.plans {
             // I11: its client may have repeated it on another connection before rows moved.
             let have_rows_moved = !plan.catalog.routes_like(&catalog)
-                || plan.catalog.last_copy() != catalog.last_copy();
+                || plan.catalog.moved_version != catalog.moved_version;
             txn.may_repeat |= txn.session.is_some() && have_rows_moved;
             *plan = self.current_shape(plan, &catalog, &txn.described)?;
         }

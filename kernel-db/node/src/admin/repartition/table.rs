@@ -54,10 +54,9 @@ impl Mover<'_> {
     }
 
     /// The schema change that removes the record of the move.
-    fn without_move(&self, catalog: &Arc<Catalog>, last_copy: Option<u32>) -> Result<Uncommitted> {
+    fn without_move(&self, catalog: &Arc<Catalog>) -> Result<Uncommitted> {
         let layout = Layout {
             table_move: None,
-            last_copy,
             ..self.layout
         };
         Uncommitted::with_layout(catalog, layout)
@@ -71,7 +70,7 @@ impl Mover<'_> {
         }
         txn.end_copy(&self.copy, &bounds).await?;
         let catalog = self.job.schema.catalog();
-        let mut change = self.without_move(&catalog, self.layout.last_copy)?;
+        let mut change = self.without_move(&catalog)?;
         discard_copies(&mut change, &self.copies.borrow());
         let mut rows = commit_rows(&change, &catalog, version_row.as_deref(), 0)?;
         rows.summary = Some("gave up changing the layout of a table".to_string());
@@ -85,7 +84,7 @@ impl Mover<'_> {
             let copies = Copies::from([(goal.source, goal.copy)]);
             self.copy_row_ids(&mut switch, &copies, ROW_ID_GAP).await?;
         }
-        let mut change = self.without_move(&catalog, Some(goal.copy))?;
+        let mut change = self.without_move(&catalog)?;
         switch_to_copy(&mut change, table, goal.copy, goal.home);
         // A rollback may need the old rows.
         let due_us = self.job.schema.garbage_due_us();

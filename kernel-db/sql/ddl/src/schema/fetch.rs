@@ -115,6 +115,8 @@ impl Refresh {
         }
         if version > *self.known.get_or_insert(version) + REMOVALS_KEPT {
             *self = Self::of(&Catalog::new());
+            // Any table may have moved meanwhile.
+            self.catalog.moved_version = version;
             return Ok(None);
         }
         while !page.is_empty() {

@@ -20,9 +20,6 @@ pub struct Layout {
     /// The change of a table's layout that is under way. It excludes a repartitioning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table_move: Option<TableMove>,
-    /// [`TableMove::copy`] of the latest move that has succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_copy: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +43,6 @@ impl Layout {
             partitions,
             growth: None,
             table_move: None,
-            last_copy: None,
         }
     }
 }
@@ -75,10 +71,6 @@ impl Catalog {
         self.layout?.table_move
     }
 
-    pub fn last_copy(&self) -> Option<u32> {
-        self.layout?.last_copy
-    }
-
     /// The table of a move. None if the move can no longer succeed.
     pub fn moving_table(&self, of: TableMove) -> Option<&Arc<Table>> {
         let table = self.table_by_id(of.source);
@@ -105,6 +97,21 @@ impl Catalog {
     pub fn routes_like(&self, other: &Self) -> bool {
         let partitions = |catalog: &Self| catalog.grown().map(|own| own.partitions);
         partitions(self) == partitions(other)
+    }
+}
+
+impl Table {
+    /// True if this definition has replaced the rows of `old` by a copy in other partitions.
+    pub(super) fn has_moved_from(&self, old: &Self) -> bool {
+        let place = |table: &Self| {
+            let key = table.primary_key.first().filter(|_| table.home.is_none());
+            let column = key.and_then(|key| table.columns.get(*key));
+            (
+                table.home,
+                column.map(|own| (own.name.clone(), own.data_type)),
+            )
+        };
+        self.id != old.id && place(self) != place(old)
     }
 }
 

@@ -127,6 +127,8 @@ pub struct Catalog {
     names: Names,
     /// The oids that were put or removed since [`Catalog::take_changed`].
     changed: RedBlackTreeSetSync<u32>,
+    /// The last version at which this catalogue has seen a table's rows change their partitions.
+    pub moved_version: u64,
     /// That of the default database.
     layout: Option<Layout>,
     scope: Arc<NameScope>,
@@ -195,7 +197,12 @@ impl Catalog {
         if let Object::Table(table) = &mut object {
             Table::inherit_marks(table);
         }
-        self.uninstall(object.oid());
+        if let (Some(Object::Table(old)), Object::Table(new)) =
+            (self.uninstall(object.oid()), &object)
+            && new.has_moved_from(&old)
+        {
+            self.moved_version = new.meta.version;
+        }
         self.names.add(&object);
         if let (Object::Database(database), DEFAULT_DATABASE) = (&object, object.oid()) {
             self.layout = database.layout;
