@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kernel_base::error::Result;
+use kernel_base::link::Link;
 use kernel_base::sequence::{Position, SequenceRow};
 use kernel_base::topology::SYSTEM;
 use kernel_replication::partition::records::{self, Record};
@@ -74,6 +75,9 @@ pub fn advanced(replicas: &[Replica], cut: u64) -> Result<BTreeMap<usize, Advanc
                     }
                 })?;
             }
+            for replica in replicas {
+                each_staged_row(replica, &prefix, &mut visit)?;
+            }
             let mut own = prepared.iter().filter(|(key, _)| key.starts_with(&prefix));
             own.try_for_each(|(_, row)| visit(row))?;
         }
@@ -85,8 +89,30 @@ pub fn advanced(replicas: &[Replica], cut: u64) -> Result<BTreeMap<usize, Advanc
     Ok(advanced)
 }
 
-/// The rows that may still commit. A large transaction has rows in the sequence's partition too,
-/// and prepares there after its calls of `nextval`, so its staged rows do not matter.
+/// Visits the rows with `prefix` that large transactions have staged. Such a transaction need not
+/// write to the sequence's partition, if its table has a home.
+fn each_staged_row(
+    replica: &Replica,
+    prefix: &[u8],
+    mut visit: impl FnMut(&Bytes) -> Result<()>,
+) -> Result<()> {
+    for txn in records::stagers(&replica.store)? {
+        replica.each_row(&records::staged_key(txn, &[]), |key, row| {
+            for (key, value) in records::staged_writes(key, &row.value)? {
+                // A link stands for a stored row.
+                if let Some(value) = value.filter(|value| Link::of(value).is_none())
+                    && key.starts_with(prefix)
+                {
+                    visit(&value)?;
+                }
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+/// The rows that small transactions may still commit.
 fn prepared_rows(replicas: &[Replica]) -> Result<Vec<(Bytes, Bytes)>> {
     let mut rows = Vec::new();
     for replica in replicas {

@@ -7,7 +7,7 @@
 use bytes::{Buf, Bytes};
 use prost::Message;
 
-use crate::txn::messages::{Span, TxnId, Write};
+use crate::txn::messages::{Chunk, Span, TxnId, Write};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Scan;
 use kernel_storage::{Reading, StateStore, UNVERSIONED_TABLE_ID, Versioned};
@@ -195,6 +195,15 @@ pub fn staged_write(key: &Bytes, row: &Bytes) -> Result<(Bytes, Option<Bytes>)> 
     }
 }
 
+/// As [`staged_write`], but `row` may also be a chunk.
+pub fn staged_writes(key: &[u8], row: &Bytes) -> Result<Vec<(Bytes, Option<Bytes>)>> {
+    if !is_chunk_key(key) {
+        return Ok(vec![staged_write(&Bytes::copy_from_slice(key), row)?]);
+    }
+    let writes = Chunk::of_row(row.clone())?.writes.into_iter();
+    Ok(writes.map(|write| (write.key, write.value)).collect())
+}
+
 /// Whose row's timestamp says when the gateway of a staged part was heard.
 pub fn heard_key(txn: TxnId) -> Bytes {
     key(HEARD, txn)
@@ -280,6 +289,27 @@ fn decode((key, row): (Bytes, Versioned)) -> Result<(TxnId, u64, Record)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_staged_row_and_a_chunk_give_the_same_write() {
+        let txn = TxnId {
+            start: 1,
+            node: 2,
+            number: 3,
+        };
+        let key = Bytes::from_static(&[0, 0, 1, 0, 7]);
+        let value = Bytes::from_static(b"row");
+        let mut writer = super::super::chunk_codec::ChunkWriter::default();
+        writer.push(1, &key, Some(&value), true);
+        let stored = [
+            (staged_key(txn, &key), staged_row(Some(&value))),
+            (chunk_key(txn, &key), writer.pop().unwrap().bytes),
+        ];
+        for (at, row) in stored {
+            let writes = staged_writes(&at, &row).unwrap();
+            assert_eq!(writes, [(key.clone(), Some(value.clone()))]);
+        }
+    }
 
     #[test]
     fn all_keys_but_those_of_records_may_be_leased() {
