@@ -12,7 +12,7 @@ const ROWS: u64 = 20_000;
 struct Store {
     state: RocksState,
     shared: RocksShared,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 fn key(row: u64) -> Bytes {
@@ -23,7 +23,10 @@ fn key(row: u64) -> Bytes {
 
 impl Store {
     fn open(is_memory_short: fn() -> bool) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        Self::open_in(tempfile::tempdir().unwrap(), is_memory_short)
+    }
+
+    fn open_in(dir: TempDir, is_memory_short: fn() -> bool) -> Self {
         let shared = RocksShared::new(64 << 20, 64 << 20).with_pauses(is_memory_short);
         let identity = Identity {
             cluster: 1,
@@ -31,11 +34,7 @@ impl Store {
         };
         let state = RocksState::open(dir.path(), &shared, identity).unwrap();
         state.keep_history(false);
-        Self {
-            state,
-            shared,
-            _dir: dir,
-        }
+        Self { state, shared, dir }
     }
 
     /// Writes all rows, in entries of `entry_rows`. They are too few for a spill.
@@ -95,6 +94,29 @@ fn a_spill_does_not_pause_during_a_large_load() {
         store.write(ROWS as usize / 4);
         store.pauses_of(RocksState::flush_with_pauses) == 0
     });
+}
+
+#[test]
+fn the_search_for_garbage_pauses() {
+    let dir = {
+        let store = Store::open(|| true);
+        store.write(100);
+        store.state.flush().unwrap();
+        store.dir
+    };
+    // A store that was just opened is scanned.
+    let store = Store::open_in(dir, || true);
+    assert!(!store.state.reclaim().unwrap());
+    assert!(store.shared.pauses() > 0);
+}
+
+#[test]
+fn a_new_store_spills_nothing_to_look_for_old_values() {
+    let store = Store::open(|| false);
+    store.write(100);
+    assert!(!store.state.reclaim().unwrap());
+    assert_eq!(store.shared.pauses(), 0);
+    assert!(store.shared.recent_bytes() > 0);
 }
 
 #[test]

@@ -9,7 +9,8 @@ use rocksdb::{DB, IteratorMode, Options, ReadOptions, WriteBatch};
 
 use super::RocksState;
 use super::keys::{MEMBERS, read_meta, rocks_error};
-use super::sweep::each_reference;
+use super::reference::is_reference;
+use super::sweep::each_value;
 use super::values::Values;
 use super::write::write;
 use crate::state::{StateMeta, StateStore};
@@ -48,7 +49,12 @@ impl RocksState {
             row.map_err(rocks_error)?;
         }
         let values = Values::open(path, Arc::default(), Arc::default())?;
-        each_reference(&db, |reference, _| values.load(reference).map(drop))
+        each_value(&db, |stored, _| {
+            if is_reference(stored) {
+                values.load(stored)?;
+            }
+            Ok(())
+        })
     }
 
     /// Members of the group, for a state that knows none itself: durable when this returns.

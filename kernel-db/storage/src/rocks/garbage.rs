@@ -5,11 +5,11 @@
 //! compaction. The estimate is not persisted: a store that was just opened is always scanned.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use rocksdb::{DB, ReadOptions};
 
 use super::keys::{current_key, rocks_error};
+use super::pacing::Pacer;
 use super::runs::RunId;
 use super::shared::BLOB_BYTES_MIN;
 use crate::recent::Superseded;
@@ -24,8 +24,6 @@ const RECORD_OVERHEAD: usize = 14;
 const RESTART_INTERVAL: usize = 16;
 /// A value in a blob file, beside a second copy of its key: the header and the reference.
 const BLOB_OVERHEAD: usize = 44;
-/// After this many bytes, a scan pauses for as long as it took to read them.
-const PAUSE_BYTES: u64 = 4 << 20;
 
 /// RocksDB keys from the first (inclusive) to the second (exclusive).
 pub(super) type KeyRange = (Vec<u8>, Vec<u8>);
@@ -123,6 +121,7 @@ pub(super) struct Scan<'a> {
     pub(super) bytes_max: u64,
     /// The scan ends when this is set.
     pub(super) cancelled: &'a AtomicBool,
+    pub(super) pacer: Pacer,
 }
 
 impl Scan<'_> {
@@ -144,7 +143,6 @@ impl Scan<'_> {
 
     fn measure(&self, ranges: &[KeyRange], options: fn() -> ReadOptions) -> Result<Measured> {
         let mut found = Measured::default();
-        let (mut resumed, mut pause_at) = (Instant::now(), PAUSE_BYTES);
         let mut previous = Vec::new();
         for (from, to) in ranges.iter().filter(|(from, to)| from < to) {
             let mut options = options();
@@ -160,10 +158,7 @@ impl Scan<'_> {
                 if found.bytes > self.bytes_max || self.cancelled.load(Ordering::Relaxed) {
                     return Ok(found);
                 }
-                if found.bytes >= pause_at {
-                    std::thread::sleep(resumed.elapsed());
-                    (resumed, pause_at) = (Instant::now(), found.bytes + PAUSE_BYTES);
-                }
+                self.pacer.step();
                 key.clone_into(&mut previous);
                 records.next();
             }

@@ -119,6 +119,8 @@ pub struct RocksState {
     has_amendments: AtomicBool,
     retention: Retention,
     values: Values,
+    /// It was opened without rows, so it has none of an older release.
+    is_new: AtomicBool,
     sweeps: Sweeps,
     reclaim: Reclaim,
     unflushed: Mutex<sizes::Unflushed>,
@@ -170,6 +172,7 @@ impl RocksState {
             has_amendments: AtomicBool::new(amended::has_any(&db)?),
             retention: Retention::load(&db)?,
             values: Values::open(path, shared.placed(), Arc::clone(&shared.loaded_bytes))?,
+            is_new: AtomicBool::new(applied_index == 0),
             sweeps: Sweeps::new(),
             db,
             shared: shared.clone(),

@@ -12,6 +12,8 @@
 //! | memory is short, or a request waits for apply | no pauses | |
 //! | a store has so many files that RocksDB may soon delay writes | | no pauses |
 //!
+//! The scans that look for garbage count as compactions.
+//!
 //! RocksDB offers no way to pause the flush of a memtable. A spill that may pause therefore bypasses
 //! the memtable unless it is small.
 
@@ -151,7 +153,7 @@ fn size_of_op(op: &Op) -> usize {
     }
 }
 
-/// Paces one spill or one compaction.
+/// Paces one spill, compaction or scan.
 pub(crate) struct Pacer {
     pacing: Arc<Pacing>,
     work: Background,

@@ -24,6 +24,7 @@ use std::time::Instant;
 use super::RocksState;
 use super::garbage::{Estimate, Scan};
 use super::keys::rocks_error;
+use super::pacing::Background;
 use super::shared::BLOB_GC_AGE_CUTOFF;
 use crate::files::require_free_bytes;
 use kernel_base::error::{Error, Result};
@@ -266,6 +267,7 @@ impl RocksState {
             db: &self.db,
             bytes_max,
             cancelled: &self.reclaim.cancelled,
+            pacer: self.shared.pacing.pacer(Background::Compaction),
         }
     }
 

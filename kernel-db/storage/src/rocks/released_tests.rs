@@ -1,6 +1,7 @@
 //! Makes stores as protocol 13 has left them, for the tests of their conversion.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use rocksdb::WriteBatch;
@@ -28,6 +29,7 @@ impl RocksState {
         let mut batch = WriteBatch::default();
         batch.delete_range([RUN], [RUN + 1]);
         batch.delete(MIGRATED);
+        self.is_new.store(false, Ordering::Relaxed);
         each(&self.db, CURRENT, |key, row| {
             batch.put(key, self.without_reference(row));
             Ok(())

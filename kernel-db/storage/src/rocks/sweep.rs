@@ -18,6 +18,7 @@ use rocksdb::ReadOptions;
 use super::RocksState;
 use super::expiry::each_page;
 use super::keys::{CURRENT, MIGRATED, RUN, current_key, encode_row, rocks_error};
+use super::pacing::Background;
 use super::reference::{Reference, is_reference};
 use super::rows::read_row;
 use super::runs::{AMENDED, KEPT, RunId, each_version};
@@ -214,7 +215,9 @@ impl RocksState {
     /// Visits the extents of all references. A reference only moves from the current rows to the
     /// runs, and one iterator reads all runs, so none is missed.
     fn each_extent(&self, mut visit: impl FnMut(Extent, Option<RunId>)) -> Result<()> {
-        each_reference(&self.db, |stored, run| {
+        let pacer = self.shared.pacing.pacer(Background::Compaction);
+        each_value(&self.db, |stored, run| {
+            pacer.step();
             self.reclaim.check_cancelled()?;
             let reference = Reference::decode(stored)?;
             reference
@@ -230,9 +233,21 @@ impl RocksState {
         if self.db.get(MIGRATED).map_err(rocks_error)?.is_some() {
             return Ok(());
         }
+        if !self.is_new.load(Ordering::Relaxed) {
+            self.migrate_all_rows()?;
+        }
+        self.edit(|batch| {
+            batch.put(MIGRATED, []);
+            Ok(())
+        })
+    }
+
+    fn migrate_all_rows(&self) -> Result<()> {
         self.spill(&mut self.lock_writer())?;
         let (mut keys, mut bytes) = (Vec::new(), 0);
+        let pacer = self.shared.pacing.pacer(Background::Compaction);
         each_row(&self.db, |key, value| {
+            pacer.step();
             self.reclaim.check_cancelled()?;
             if value.len() >= VALUE_BYTES_MIN && !is_reference(value) && has_history(key) {
                 keys.push(Bytes::copy_from_slice(key));
@@ -245,11 +260,7 @@ impl RocksState {
             }
             Ok(())
         })?;
-        self.migrate_rows(keys)?;
-        self.edit(|batch| {
-            batch.put(MIGRATED, []);
-            Ok(())
-        })
+        self.migrate_rows(keys)
     }
 
     fn migrate_rows(&self, keys: Vec<Bytes>) -> Result<()> {
@@ -291,18 +302,14 @@ fn each_row(db: &rocksdb::DB, mut visit: impl FnMut(&[u8], &[u8]) -> Result<()>)
     rows.status().map_err(rocks_error)
 }
 
-/// Visits every reference of a database, with its run if it is a past version's.
-pub(super) fn each_reference(
+/// Visits every stored value of a database, with its run if it is a past version's.
+pub(super) fn each_value(
     db: &rocksdb::DB,
     mut visit: impl FnMut(&[u8], Option<RunId>) -> Result<()>,
 ) -> Result<()> {
-    let mut offer = |value: &[u8], run| match is_reference(value) {
-        true => visit(value, run),
-        false => Ok(()),
-    };
-    each_row(db, |_, value| offer(value, None))?;
+    each_row(db, |_, value| visit(value, None))?;
     each_page(db, (vec![RUN], AMENDED.prefix()), |record, page| {
         let run = RunId::of_page(record)?;
-        each_version(page, |version| offer(&version.row[8..], Some(run)))
+        each_version(page, |version| visit(&version.row[8..], Some(run)))
     })
 }
