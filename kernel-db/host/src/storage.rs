@@ -1,5 +1,6 @@
 //! Opens what a node has on disk: the log, a store per replica, and the replicas on top of them.
 
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -40,6 +41,8 @@ pub struct Storage {
     tail_lost: bool,
     last_leaders: LastLeaders,
 }
+
+const STORES_OPENED_AT_ONCE: usize = 8;
 
 /// Opens the log store. Tests pass one whose disk they can break.
 pub type OpenLog<'a> = Box<dyn FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>> + 'a>;
@@ -208,6 +211,20 @@ impl Storage {
         let state_dir = self.state_dir(group);
         finish_drop(&*self.log, self.config.node_id, group, &state_dir)?;
         Ok(Arc::new(State::open(&state_dir, &self.rocks, identity)?))
+    }
+
+    /// Opens several stores at a time, because each one mostly waits for its syncs.
+    pub fn open_stores(&self, groups: &[u32]) -> Vec<(u32, Result<Arc<State>>)> {
+        let mut stores = Vec::new();
+        for groups in groups.chunks(STORES_OPENED_AT_ONCE) {
+            std::thread::scope(|scope| {
+                let open = |&group: &u32| scope.spawn(move || (group, self.open_store(group)));
+                for thread in Vec::from_iter(groups.iter().map(open)) {
+                    stores.push(thread.join().unwrap_or_else(|panic| resume_unwind(panic)));
+                }
+            });
+        }
+        stores
     }
 
     /// Deletes a replica whose state store does not open.

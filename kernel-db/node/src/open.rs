@@ -61,11 +61,14 @@ impl PlannedLoop {
         let storage = &self.storage;
         let mut replicas = Vec::new();
         let mut damaged = Vec::new();
+        let mut groups = Vec::new();
         for group in storage.placement.groups() {
-            if self.loops.owner(group) != self.index || !storage.has_replica(group)? {
-                continue;
+            if self.loops.owner(group) == self.index && storage.has_replica(group)? {
+                groups.push(group);
             }
-            match storage.open_store(group) {
+        }
+        for (group, store) in storage.open_stores(&groups) {
+            match store {
                 Ok(store) => replicas.push((group, storage.open_replica(group, &store)?, store)),
                 Err(error)
                     if error.sqlstate() == sqlstate::DATA_CORRUPTED

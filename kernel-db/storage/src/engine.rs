@@ -146,7 +146,9 @@ impl<F: FileSystem> EngineLog<F> {
         sync_dir(&files_dir)?;
         sync_dir(dir)?;
         if options.prefill_bytes > 0 {
-            fill_files(&files_dir, options.file_bytes)?;
+            // A file with records grows as it is used (`padded`), so that a restart does not wait.
+            let is_unused = files.newest_bytes() <= log_file::HEADER_BYTES_MAX as u64;
+            fill_files(&files_dir, is_unused.then_some(options.file_bytes))?;
         }
         let orphans = find_orphans(&files_dir, QUEUES.map(|queue| engine.file_span(queue).0))?;
         Ok(Self {
@@ -392,8 +394,8 @@ fn find_orphans(dir: &Path, oldest: [u64; 2]) -> Result<Vec<PathBuf>> {
 }
 
 /// Log files that are to be used next are filled and on the disk. raft-engine leaves the disk to the first fdatasync of each, which is on the way
-/// to a commit; and the newest, in which it goes on, ends where its records do.
-fn fill_files(dir: &Path, file_bytes: u64) -> Result<()> {
+/// to a commit. The newest, in which it goes on, is filled up to `newest_bytes`.
+fn fill_files(dir: &Path, newest_bytes: Option<u64>) -> Result<()> {
     let mut newest = None;
     for entry in std::fs::read_dir(dir).map_err(|e| io_error("read", dir, &e))? {
         let path = entry.map_err(|e| io_error("read", dir, &e))?.path();
@@ -406,8 +408,10 @@ fn fill_files(dir: &Path, file_bytes: u64) -> Result<()> {
             _ => {}
         }
     }
-    match newest {
-        Some(path) => filled::fill_up(&path, file_bytes).map_err(|e| io_error("fill", &path, &e)),
+    match newest.zip(newest_bytes) {
+        Some((path, bytes)) => {
+            filled::fill_up(&path, bytes).map_err(|e| io_error("fill", &path, &e))
+        }
         None => Ok(()),
     }
 }

@@ -29,19 +29,20 @@ const PAUSE: Duration = Duration::from_millis(5);
 pub fn fill_up(path: &Path, file_bytes: u64) -> io::Result<()> {
     let mut file = OpenOptions::new().append(true).open(path)?;
     let before = file.metadata()?.len();
-    let mut filled = before;
-    while filled < file_bytes {
-        let bytes = (file_bytes - filled).min(WRITE_BYTES as u64);
-        match file.write_all(&[0; WRITE_BYTES][..bytes as usize]) {
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-                file.set_len(before)?;
-                break;
-            }
-            written => written?,
-        }
-        filled += bytes;
+    match write_zeroes(&mut file, file_bytes.saturating_sub(before)) {
+        Err(error) if error.kind() == io::ErrorKind::StorageFull => file.set_len(before)?,
+        written => written?,
     }
     file.sync_all()
+}
+
+pub(super) fn write_zeroes(file: &mut impl Write, mut bytes: u64) -> io::Result<()> {
+    while bytes > 0 {
+        let piece = bytes.min(WRITE_BYTES as u64);
+        file.write_all(&[0; WRITE_BYTES][..piece as usize])?;
+        bytes -= piece;
+    }
+    Ok(())
 }
 
 /// Keeps at most one filled file ready. Its thread and its file go with it.
@@ -212,9 +213,8 @@ impl FileSystem for FilledFiles {
 
     fn new_writer(&self, handle: Arc<Self::Handle>) -> io::Result<Self::Writer> {
         let old_bytes = handle.file_size()? as u64;
-        Ok(Padded::new(
-            DefaultFileSystem.new_writer(handle)?,
-            old_bytes,
-        ))
+        let writer = Padded::new(DefaultFileSystem.new_writer(handle)?, old_bytes);
+        // An empty file is one for which the filler was too slow, so the log is busy enough.
+        Ok(writer.growing_by_zeroes(self.0.is_some() && old_bytes > 0))
     }
 }

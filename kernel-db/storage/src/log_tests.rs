@@ -117,13 +117,14 @@ fn a_damaged_log_record_is_refused_and_never_served() {
     assert_eq!(error.sqlstate(), "XX001", "{error}");
 }
 
-/// Killed or closed, a log goes on in a file that need not grow.
+/// Killed or closed, a log goes on in a file that its first append fills.
 #[test]
-fn the_newest_file_is_filled_when_a_log_is_opened() {
+fn the_newest_file_is_filled_at_once_only_if_it_is_unused() {
     let dir = tempfile::tempdir().unwrap();
     let options = EngineLogOptions {
         file_bytes: 256 << 10,
         prefill_bytes: 512 << 10,
+        fill_ahead: true,
         ..EngineLogOptions::default()
     };
     let length = |dir: &Path, number: u32| {
@@ -134,9 +135,12 @@ fn the_newest_file_is_filled_when_a_log_is_opened() {
     for (newest, closed) in [(1, true), (1, false), (2, true), (2, false)] {
         let log = EngineLog::open(dir.path(), &options, IDENTITY).unwrap();
         assert_eq!(log.load(1).unwrap().1, next - 1);
-        assert_eq!(length(dir.path(), newest), options.file_bytes);
+        assert_eq!(length(dir.path(), newest) == options.file_bytes, next == 1);
         for index in next..next + 15 {
             log.append(vec![entry_of(index, 10_000)], true).unwrap();
+            if index == next {
+                assert_eq!(length(dir.path(), newest), options.file_bytes);
+            }
         }
         next += 15;
         if !closed {

@@ -6,10 +6,15 @@
 //! What holds: the zeroes go behind the end of the log only, where recovery takes them for those of a filled file, and they never make a
 //! file longer: raft-engine would not know to cut them off. The first block gets none: a file's header is synced before its new name, and under
 //! the old one, after a crash in between, the file must still be whole.
+//!
+//! After a restart the newest file ends with its records. It then grows by zeroes where raft-engine
+//! allocates space, 2 MiB at a time. Only the next sync waits for the file system's journal.
 
 use std::io::{self, Seek, SeekFrom, Write};
 
 use raft_engine::env::WriteExt;
+
+use super::filled::write_zeroes;
 
 /// Of the usual file systems.
 const BLOCK_BYTES: u64 = 4 << 10;
@@ -23,6 +28,7 @@ pub struct Padded<W> {
     at: u64,
     /// Bytes that the file had when it was opened.
     old_bytes: u64,
+    grows_by_zeroes: bool,
     buffer: Vec<u8>,
 }
 
@@ -33,7 +39,16 @@ impl<W> Padded<W> {
             file,
             at: 0,
             old_bytes,
+            grows_by_zeroes: false,
             buffer: Vec::new(),
+        }
+    }
+
+    /// Chooses whether allocated space is written at once.
+    pub fn growing_by_zeroes(self, grows_by_zeroes: bool) -> Self {
+        Self {
+            grows_by_zeroes,
+            ..self
         }
     }
 }
@@ -72,7 +87,7 @@ impl<W: Seek> Seek for Padded<W> {
     }
 }
 
-impl<W: WriteExt> WriteExt for Padded<W> {
+impl<W: Write + Seek + WriteExt> WriteExt for Padded<W> {
     fn truncate(&mut self, offset: usize) -> io::Result<()> {
         self.file.truncate(offset)?;
         self.at = offset as u64;
@@ -81,7 +96,15 @@ impl<W: WriteExt> WriteExt for Padded<W> {
     }
 
     fn allocate(&mut self, offset: usize, size: usize) -> io::Result<()> {
-        self.file.allocate(offset, size)
+        if !self.grows_by_zeroes {
+            return self.file.allocate(offset, size);
+        }
+        let length = self.file.seek(SeekFrom::End(0))?;
+        let missing = ((offset + size) as u64).saturating_sub(length);
+        let filled = write_zeroes(&mut self.file, missing);
+        // raft-engine goes on writing after an error.
+        self.file.seek(SeekFrom::Start(self.at))?;
+        filled
     }
 }
 

@@ -138,6 +138,11 @@ impl Daemon {
     /// Kills it and the other processes of its session, which may have outlived it.
     pub fn kill_with_descendants(&self) -> Result<()> {
         let leader = self.pid().or_else(|| read_pid(&self.pid_path));
+        // The pid file goes last, so nothing is left. Each search below reads all processes.
+        if leader.is_none() && !self.pid_path.exists() {
+            self.remove_pid_files();
+            return Ok(());
+        }
         let is_left = |pid: &u32| {
             *pid != std::process::id() && session(*pid) == leader && state(*pid) != Some('Z')
         };
