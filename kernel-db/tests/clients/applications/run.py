@@ -61,9 +61,14 @@ def environment(installed, part):
         "APPLICATION": str(installed / part),
         "PATH": programs + os.pathsep + os.environ["PATH"],
         "LD_LIBRARY_PATH": folders(f"{part}/usr/lib/*-linux-gnu"),
-        "GEM_PATH": folders("debian/usr/**/rubygems-integration/*") + os.pathsep,
+        "GEM_PATH": folders("debian/usr/**/rubygems-integration/*", "debian/usr/lib/ruby/gems/*")
+        + os.pathsep,
         "RUBYLIB": folders(
-            "debian/usr/lib/ruby/vendor_ruby", "debian/usr/lib/*/ruby/vendor_ruby/*"
+            "debian/usr/lib/ruby/vendor_ruby",
+            "debian/usr/lib/*/ruby/vendor_ruby/*",
+            # The standard library is here too if the system has no Ruby.
+            "debian/usr/lib/ruby/[0-9]*",
+            "debian/usr/lib/*/ruby/[0-9]*",
         ),
         "NODE_PATH": str(installed / "node/node_modules"),
         "CLASSPATH": os.pathsep.join([str(installed / "java"), str(installed / "java/lib/*")]),

@@ -40,7 +40,8 @@ with server("airflow", *api, port=port):
         equal(wait_for(final_state), ["success"])
 
 equal(query("SELECT state, count(*) FROM task_instance GROUP BY 1"), ["success|5"])
-equal(query("SELECT value FROM xcom WHERE task_id = 'total'"), ["14"])
+total = "SELECT id FROM task_instance WHERE task_id = 'total'"
+equal(query(f"SELECT value FROM xcom_v2 WHERE task_instance_id = ({total})"), ["14"])
 equal(query("SELECT source_task_id FROM asset_event"), ["total"])
 run("airflow", "db", "clean", "--yes", "--clean-before-timestamp", "2200-01-01")
 equal(query("SELECT count(*) FROM task_instance"), ["0"])
