@@ -172,8 +172,8 @@ settings! {
     /// Microseconds for which the node of a single-node cluster polls for the next request before
     /// it sleeps. Polling lowers latency and costs processor time. 0: no polling.
     busy_poll_us: u64 = 100;
-    /// Minimum microseconds between two syncs of the Raft log while several entries share each
-    /// sync. It applies only with `fsync` and more than one replica. Fewer, larger syncs save
+    /// Minimum microseconds between two syncs of the Raft log while several partitions share
+    /// each sync. It applies only with `fsync` and more than one replica. Fewer, larger syncs save
     /// processor and disk time, which lowers tail latency. 0: no delay.
     group_commit_us: u64 = 1_000;
     /// Steps that one transaction may run on the node's event loop. A step is a row read or
@@ -231,7 +231,7 @@ settings! {
     /// lagging replica needs it; that replica then receives a checkpoint. At the full value, which
     /// means that the disk cannot keep up, requests fail with SQLSTATE 53100.
     log_bytes_max: u64 = 1 << 30;
-    /// Bytes of Raft log files that a node preallocates at start, so that no commit waits for a
+    /// Bytes of Raft log files that a node preallocates at start, so that few commits wait for a
     /// file to grow. Files have 32 MiB, and the node fills 1.5 times this value, counting files
     /// that it can reuse. Below 32 MiB, the first file grows on demand and later files are
     /// preallocated in the background. It applies only with `fsync`.

@@ -6,7 +6,8 @@
 //!
 //! A loop without gaps gives its entries to the apply thread, when they are many or old.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::rc::Rc;
 
@@ -28,8 +29,8 @@ const AWAITED_BYTES_MAX: usize = 4 * STEP_BYTES;
 pub(super) struct Applies {
     /// The size of the entries in all queues. It includes those of dropped groups until it is counted again.
     bytes: Cell<usize>,
-    /// A request waits for apply.
-    is_awaited: Cell<bool>,
+    /// The groups for whose apply a request waits.
+    awaited: RefCell<BTreeSet<u32>>,
     has_work: Notify,
 }
 
@@ -78,29 +79,33 @@ impl EventLoop {
         self.threads.borrow().hurry();
     }
 
-    /// A request waits for what is committed. The turn then applies it.
-    pub(super) fn await_applies(&self) {
-        self.applies.is_awaited.set(true);
+    /// A request waits for what a group has committed. The turn then applies it.
+    pub(super) fn await_applies(&self, number: u32) {
+        self.applies.awaited.borrow_mut().insert(number);
     }
 
     /// Called in each turn. The reports go to the inbox.
     pub(super) fn apply_if_awaited(&self) {
-        if !self.applies.is_awaited.take() {
+        if self.applies.awaited.borrow().is_empty() {
             return;
         }
-        let groups = self.groups();
-        if self.applies.bytes.get() <= AWAITED_BYTES_MAX {
-            for (number, group) in groups.iter() {
+        let numbers = self.applies.awaited.take().into_iter();
+        let groups = Vec::from_iter(numbers.filter_map(|n| Some((n, self.group(n)?))));
+        let bytes = |(_, group): &(u32, Rc<Group>)| group.unapplied.borrow().bytes();
+        if groups.iter().map(bytes).sum::<usize>() <= AWAITED_BYTES_MAX {
+            for (number, group) in &groups {
                 while group.unapplied.borrow().can_step(0) {
                     self.apply_step(*number, group);
                 }
             }
         }
-        let is_at_thread = |group: &Rc<Group>| group.unapplied.borrow().is_at_thread();
-        if self.applies.bytes.get() > 0 || groups.values().any(is_at_thread) {
+        // The spill of another group keeps its pauses unless these need the thread.
+        let needs_thread = |(_, group): &&(u32, Rc<Group>)| {
+            let queue = group.unapplied.borrow();
+            queue.bytes() > 0 || queue.is_at_thread()
+        };
+        if let Some((_, group)) = groups.iter().find(needs_thread) {
             self.hand_over_applies();
-        }
-        if let Some(group) = groups.values().find(|group| is_at_thread(group)) {
             group.store.hurry_spills();
         }
     }

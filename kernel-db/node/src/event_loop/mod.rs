@@ -354,7 +354,7 @@ impl EventLoop {
         }
         let id = self.wait_for(Waiter::Ready(sender));
         self.snapshots.set(self.snapshots.get() + 1);
-        self.await_applies();
+        self.await_applies(group);
         self.send(group, Input::SnapshotAt { id, ts, large });
         receiver
     }
@@ -386,6 +386,7 @@ impl EventLoop {
                 // Whoever is ready goes first: what he asks for shares this turn's batches.
                 tokio::task::yield_now().await;
             }
+            self.threads.borrow().resume_reports();
             while let Ok(report) = reports.try_recv() {
                 batch.push(report);
             }
@@ -542,7 +543,7 @@ impl EventLoop {
     fn hurry_apply(&self, number: u32, group: &Group) {
         let role = group.role.get();
         if self.snapshots.get() > 0 || number == SYSTEM || (role.is_leader && !role.open) {
-            self.await_applies();
+            self.await_applies(number);
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use raft::eraftpb::MessageType::{MsgHeartbeat, MsgHeartbeatResponse};
 
 use super::backlog::{Next, account_of};
-use super::{EventLoop, Input, Now, Output, Report, panicked};
+use super::{EventLoop, Input, Now, Output, Report, WriteJob, panicked};
 use kernel_host::process::fatal;
 use kernel_host::resources::loop_share;
 use kernel_pg_server::flush_after;
@@ -76,18 +76,13 @@ impl EventLoop {
                 }
             }
             self.postpone_or_release(&mut buffers.outputs);
-            let writes = std::mem::take(&mut *self.writes.borrow_mut());
-            if !writes.is_empty() {
-                let done = self.threads.borrow().write(writes);
-                done.into_iter().for_each(|report| self.put(report));
-            }
+            self.write_log();
             self.siblings.send_responses();
             self.apply_if_awaited();
             if self.inbox.borrow().is_empty() {
                 break;
             }
         }
-        // Followers write in parallel with this node's log writer.
         self.peers.flush();
         buffers.inputs = inputs;
         self.buffers.set(buffers);
@@ -95,6 +90,26 @@ impl EventLoop {
             self.wake.notify_one();
         }
         self.forget_left();
+    }
+
+    /// Hands the replicas' new writes to the log.
+    fn write_log(&self) {
+        let writes = self.writes.take();
+        if writes.is_empty() {
+            return;
+        }
+        let awaits_followers = |job: &WriteJob| {
+            let group = self.group(job.group);
+            job.sync && group.is_some_and(|group| group.replica.borrow().awaits_followers())
+        };
+        let done = if writes.iter().all(awaits_followers) {
+            // The followers' way is the longer one, so their messages leave first.
+            self.peers.flush();
+            self.threads.borrow().write_deferred(writes)
+        } else {
+            self.threads.borrow().write(writes)
+        };
+        done.into_iter().for_each(|report| self.put(report));
     }
 
     fn instant_of(&self, now: Now) -> Instant {

@@ -11,9 +11,10 @@
 //! stops only that replica's apply, for good.
 
 mod postponed;
+mod reports;
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -24,6 +25,7 @@ use std::time::{Duration, Instant};
 use crossbeam::channel::{Receiver, Sender, TryRecvError, unbounded};
 use tokio::sync::mpsc::UnboundedSender;
 
+use self::reports::Reporter;
 use super::group_commit::GroupCommit;
 use super::stalls::DiskWatch;
 use crate::State;
@@ -114,6 +116,9 @@ pub struct Threads {
     state: Arc<LogState>,
     /// By group, the jobs of the log writer whose reports the event loop has not taken.
     queued: RefCell<BTreeMap<u32, usize>>,
+    reporter: Arc<Reporter>,
+    /// See [`Self::write_deferred`].
+    is_deferring: Cell<bool>,
     /// Apply is not to wait for more entries. A flag: a wake-up alone may be taken for that of its queue.
     hurried: Arc<AtomicBool>,
     writer: Option<Arc<LogWriter>>,
@@ -140,7 +145,9 @@ impl Threads {
         // Each replica bounds its own jobs. A bounded channel would allocate all its slots at once.
         let (queue, jobs) = unbounded();
         let state: Arc<LogState> = Arc::default();
-        let shared = (Arc::clone(log), Arc::clone(&state), reports.clone());
+        let reporter = |channel: &UnboundedSender<Report>| Arc::new(Reporter::new(channel.clone()));
+        let reporters = Vec::from_iter(reports.iter().map(reporter));
+        let shared = (Arc::clone(log), Arc::clone(&state), reporters.clone());
         let thread = spawn("log-writer", reports[0].clone(), move || {
             let (log, state, reports) = shared;
             shorten_slices("log-writer");
@@ -162,6 +169,8 @@ impl Threads {
                 log: Arc::clone(log),
                 state: Arc::clone(&state),
                 queued: RefCell::default(),
+                reporter: Arc::clone(&reporters[index]),
+                is_deferring: Cell::new(false),
                 hurried,
                 writer: Some(Arc::clone(&writer)),
                 applies: Some(applies),
@@ -173,7 +182,12 @@ impl Threads {
 
     /// Writes all of `jobs`, in place or by the log writer, whose reports come through the channel. Returns the report of
     /// what is done already.
-    pub fn write(&self, mut jobs: Vec<WriteJob>) -> Option<Report> {
+    pub fn write(&self, jobs: Vec<WriteJob>) -> Option<Report> {
+        self.resume_reports();
+        self.submit(jobs)
+    }
+
+    fn submit(&self, mut jobs: Vec<WriteJob>) -> Option<Report> {
         let writer = self.writer.as_ref()?;
         // A group's writes keep their order. I12: a decision must also stay behind a prepare that
         // any loop has queued for another group.
@@ -326,7 +340,7 @@ fn append(
     log: &dyn LogStore,
     state: &LogState,
     (jobs, sync): (Vec<(usize, WriteJob)>, bool),
-    reports: &[UnboundedSender<Report>],
+    reports: &[Arc<Reporter>],
 ) -> Result<()> {
     let count = jobs.iter().filter(|(_, job)| job.has_data()).count();
     let mut done = vec![Vec::new(); reports.len()];
@@ -338,7 +352,7 @@ fn append(
     log.append(writes.collect(), sync)?;
     state.unwritten.fetch_sub(count, Ordering::AcqRel);
     for (reports, done) in reports.iter().zip(done).filter(|(_, d)| !d.is_empty()) {
-        let _ = reports.send(Report::Persisted(done));
+        reports.persisted(done);
     }
     Ok(())
 }
@@ -349,7 +363,7 @@ fn write_loop(
     state: &LogState,
     mut commit: GroupCommit,
     jobs: &Receiver<(usize, WriteJob)>,
-    reports: &[UnboundedSender<Report>],
+    reports: &[Arc<Reporter>],
 ) {
     let mut synced = Instant::now();
     loop {
@@ -360,7 +374,7 @@ fn write_loop(
                 std::thread::sleep(commit.rest(Instant::now()));
                 let all: Vec<_> = std::iter::once(first).chain(jobs.try_iter()).collect();
                 let sync = all.iter().any(|(_, job)| job.sync);
-                commit.begins(Instant::now(), all.len());
+                commit.begins(Instant::now(), all.iter().map(|(_, job)| job.group));
                 // Before the append: what is appended in place meanwhile may not be covered.
                 state.unsynced.store(!sync, Ordering::Release);
                 written = append(log, state, (all, sync), reports);
@@ -392,9 +406,9 @@ fn write_loop(
 }
 
 /// To all loops, because some may have stopped.
-fn report_fatal(reports: &[UnboundedSender<Report>], error: &Error) {
+fn report_fatal(reports: &[Arc<Reporter>], error: &Error) {
     for reports in reports {
-        let _ = reports.send(Report::Fatal(error.clone()));
+        reports.send(Report::Fatal(error.clone()));
     }
 }
 

@@ -36,6 +36,7 @@ impl Jobs {
 impl Threads {
     /// As `write`, but the log writer gets `jobs` only with the next write of any loop.
     pub fn postpone(&self, jobs: Vec<WriteJob>) {
+        self.resume_reports();
         for job in &jobs {
             *self.queued.borrow_mut().entry(job.group).or_default() += 1;
             self.state

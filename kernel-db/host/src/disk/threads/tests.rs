@@ -97,6 +97,29 @@ fn behind_a_queued_write_all_are_queued_and_keep_their_order() {
     assert_eq!(tokens(threads.write(vec![job(3, false)])), [3]);
 }
 
+#[test]
+fn a_deferred_report_waits_for_the_loop_and_keeps_its_place() {
+    let (log, threads, mut reports) = start();
+    let await_sync = |index| {
+        while log.term_of(1, index, true).is_none() {
+            std::thread::yield_now();
+        }
+    };
+    assert!(threads.write_deferred(vec![job(1, true)]).is_none());
+    await_sync(1);
+    assert!(reports.is_empty());
+    threads.resume_reports();
+    assert_eq!(tokens(reports.blocking_recv()), [1]);
+    threads.written(&[(1, 1)]);
+
+    threads.write_deferred(vec![job(2, true)]);
+    await_sync(2);
+    // The loop may have had the acknowledgement of the earlier entry, so nothing waits now.
+    threads.write_deferred(vec![job(3, true)]);
+    assert_eq!(tokens(reports.blocking_recv()), [2]);
+    assert_eq!(tokens(reports.blocking_recv()), [3]);
+}
+
 /// Its synced appends wait until the test drops the sender.
 struct Gated(MemLog, Receiver<()>);
 
@@ -181,13 +204,16 @@ fn what_the_busy_log_refuses_in_place_goes_to_the_log_writer() {
 }
 
 #[test]
-fn jobs_that_wait_share_a_sync_and_the_next_one_comes_a_round_later() {
+fn jobs_of_two_groups_share_a_sync_and_the_next_one_comes_a_round_later() {
     const ROUND: Duration = Duration::from_millis(100);
     let (log, state) = (MemLog::new(), LogState::default());
     let (sender, mut reports) = unbounded_channel();
-    let ((queue, jobs), sender) = (bounded(2), [sender]);
+    let (queue, jobs) = bounded(2);
+    let sender = [Arc::new(Reporter::new(sender))];
+    let mut of_other_group = job(2, true);
+    of_other_group.group = 2;
     queue.send((0, job(1, true))).unwrap();
-    queue.send((0, job(2, true))).unwrap();
+    queue.send((0, of_other_group)).unwrap();
     let began = Instant::now();
     std::thread::scope(|scope| {
         let writer =

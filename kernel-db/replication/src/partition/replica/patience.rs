@@ -25,6 +25,11 @@ impl<S: StateStore> Replica<S> {
             && self.is_alone()
     }
 
+    /// True if its log writes have no effect before a follower's message arrives.
+    pub fn awaits_followers(&self) -> bool {
+        self.driver.is_leader() && self.driver.conf().voters.len() > 1
+    }
+
     /// When the leader needs `Input::SendHeld`, in the time of `Now::mono_us`. Any input can change
     /// that.
     pub fn held_until_us(&self) -> Option<u64> {
