@@ -245,6 +245,27 @@ fn sequences_continue_after_the_surviving_rows() {
     assert_eq!(sql(&home, follows), "3");
 }
 
+/// The transaction writes only to the table's home, and each sequence is in another partition.
+#[test]
+#[ignore = "long: make test-long"]
+fn long_sequences_continue_after_the_rows_of_a_large_transaction() {
+    let home = bank();
+    sql(
+        &home,
+        "CREATE TABLE item (a serial, b serial, c serial) WITH (dbos.layout = home)",
+    );
+    lag(&home, 2, || {
+        sql(
+            &home,
+            "INSERT INTO item SELECT FROM generate_series(1, 60000)",
+        );
+    });
+    run(&home, "cluster recover --yes");
+    sql(&home, "INSERT INTO item DEFAULT VALUES");
+    let distinct = "SELECT count(DISTINCT a), count(DISTINCT b), count(DISTINCT c) FROM item";
+    assert_eq!(sql(&home, distinct), "60001,60001,60001");
+}
+
 #[test]
 #[ignore = "long: make test-long"]
 fn long_a_large_transaction_survives_whole_or_not_at_all() {
