@@ -188,10 +188,9 @@ impl Synced {
 
     /// The furthest place in `id` that records in `bytes` tell of.
     pub fn recorded(&self, id: FileId, bytes: &[u8]) -> u64 {
-        let places = bytes
-            .windows(RECORDED.len() + PLACE_BYTES)
-            .filter(|window| window.starts_with(RECORDED))
-            .filter_map(|window| Place::decode(&window[RECORDED.len()..], self.seed));
+        let places = memchr::memmem::find_iter(bytes, RECORDED)
+            .filter_map(|at| bytes[at + RECORDED.len()..].get(..PLACE_BYTES))
+            .filter_map(|place| Place::decode(place, self.seed));
         let here = places.filter(|place| place.file == id.seq);
         here.map(|place| place.offset).max().unwrap_or(0)
     }
