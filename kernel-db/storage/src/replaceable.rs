@@ -240,6 +240,11 @@ impl ReplaceableState {
         self.held().state.suspend_pauses()
     }
 
+    /// See [`RocksState::pause_in_catch_up`].
+    pub fn pause_in_catch_up(&self) -> bool {
+        self.held().state.pause_in_catch_up()
+    }
+
     /// See [`RocksState::hurry_spills`].
     pub fn hurry_spills(&self) {
         self.held().state.hurry_spills();

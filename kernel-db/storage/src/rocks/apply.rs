@@ -400,6 +400,7 @@ impl RocksState {
         self.count(writer, 0);
         let files = self.property("rocksdb.num-files-at-level0");
         self.shared.pacing.note_files(files);
+        self.shared.pacing.note_spill();
         Ok(())
     }
 

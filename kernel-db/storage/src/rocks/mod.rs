@@ -224,6 +224,11 @@ impl RocksState {
         self.shared.pacing.note_request();
     }
 
+    /// Sleeps briefly and returns true if a spill of the node has just ended, and nothing is urgent.
+    pub fn pause_in_catch_up(&self) -> bool {
+        self.shared.pacing.pause_in_catch_up()
+    }
+
     /// Keeps the sum over all partitions.
     fn count(&self, writer: &mut Writer, bytes: usize) {
         let before = std::mem::replace(&mut writer.counted, bytes);

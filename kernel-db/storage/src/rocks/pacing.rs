@@ -12,7 +12,8 @@
 //! | memory is short, or a request waits for apply | no pauses | |
 //! | a store has so many files that RocksDB may soon delay writes | | no pauses |
 //!
-//! The scans that look for garbage count as compactions.
+//! The scans that look for garbage count as compactions. Applying the entries that have waited for a
+//! spill counts as part of it.
 //!
 //! RocksDB offers no way to pause the flush of a memtable. A spill that may pause therefore bypasses
 //! the memtable unless it is small.
@@ -45,6 +46,8 @@ const FILES_BEHIND: u64 = 12;
 const AFTER_LOAD: Duration = Duration::from_secs(1);
 const AFTER_REQUEST: Duration = Duration::from_millis(250);
 const AFTER_BEHIND: Duration = Duration::from_secs(30);
+/// For so long after a spill, apply is taken to catch up on the entries that have waited for it.
+const CATCH_UP: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy)]
 pub(super) enum Background {
@@ -59,6 +62,8 @@ pub(super) struct Pacing {
     started: Instant,
     /// By [`Background`], the microseconds since `started` until which it does not pause.
     hurried_until_us: [AtomicU64; 2],
+    /// The microseconds since `started` until which apply catches up.
+    catches_up_until_us: AtomicU64,
     waiters: AtomicUsize,
     pauses: AtomicU64,
 }
@@ -79,6 +84,7 @@ impl Pacing {
             is_memory_short,
             started: Instant::now(),
             hurried_until_us: Default::default(),
+            catches_up_until_us: AtomicU64::new(0),
             waiters: AtomicUsize::new(0),
             pauses: AtomicU64::new(0),
         })
@@ -117,6 +123,27 @@ impl Pacing {
         if files >= FILES_BEHIND {
             self.hurry(Background::Compaction, AFTER_BEHIND);
         }
+    }
+
+    /// A spill has ended.
+    pub fn note_spill(&self) {
+        let until_us = (self.started.elapsed() + CATCH_UP).as_micros() as u64;
+        self.catches_up_until_us.store(until_us, Ordering::Relaxed);
+    }
+
+    /// Pauses if apply catches up after a spill, and if a spill would pause too.
+    pub fn pause_in_catch_up(&self) -> bool {
+        let until = Duration::from_micros(self.catches_up_until_us.load(Ordering::Relaxed));
+        let pauses = self.started.elapsed() < until && self.may_pause(Background::Spill);
+        if pauses {
+            self.pause();
+        }
+        pauses
+    }
+
+    fn pause(&self) {
+        self.pauses.fetch_add(1, Ordering::Relaxed);
+        std::thread::sleep(PAUSE);
     }
 
     fn hurry(&self, work: Background, time: Duration) {
@@ -182,8 +209,7 @@ impl Pacer {
             return;
         }
         if self.may_pause() {
-            self.pacing.pauses.fetch_add(1, Ordering::Relaxed);
-            std::thread::sleep(PAUSE);
+            self.pacing.pause();
         }
         self.slice_started.set(Instant::now());
     }

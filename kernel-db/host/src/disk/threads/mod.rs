@@ -10,6 +10,7 @@
 //! was asked to keep, and a replica that skips an entry is no replica (I7). Damage in a state store
 //! stops only that replica's apply, for good.
 
+mod catch_up;
 mod postponed;
 mod reports;
 
@@ -31,7 +32,7 @@ use super::stalls::DiskWatch;
 use crate::State;
 use crate::process::shorten_slices;
 use kernel_base::error::{Error, Result, panic_text};
-use kernel_replication::partition::apply::{self, AppliedReport, ApplyJob};
+use kernel_replication::partition::apply::{AppliedReport, ApplyJob};
 use kernel_storage::{Appended, LogStore, LogWrite};
 
 /// How often the log is synced in the background while durability is `memory`.
@@ -450,7 +451,7 @@ fn apply_loop(
         }
         let _work = disk.state_work.begin();
         for (group, (store, job)) in merged {
-            let report = match apply::run(&*store, job) {
+            let report = match catch_up::run(&store, job) {
                 Ok(report) => Report::Applied { group, report },
                 // A replica that was dropped meanwhile is to go.
                 Err(_) if store.is_doomed() => continue,
