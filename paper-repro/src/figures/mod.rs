@@ -5,7 +5,7 @@
 //! a table. A view reads nothing but the records, so the published CSV files are enough to render
 //! it again. "The paper" is PVLDB 15(1), and "CIDR" is the paper of CIDR 2022.
 //!
-//! The paper's figures, the costs but `aged` and `workflow-history`, and those in [`COMPARED`] are
+//! The paper's figures, the costs but the three that take the longest, and those in [`COMPARED`] are
 //! published. Together they must run within 90 minutes, so a new one replaces another. Add a figure
 //! only for a claim that a paper or the manual makes.
 //!
@@ -261,8 +261,14 @@ impl Figure {
     pub fn is_published(&self) -> bool {
         match self.part {
             Part::Paper(_) => true,
-            // These two take the longest.
-            Part::Cost => ![costs::AGE.name, services::WORKFLOW_HISTORY.name].contains(&self.name),
+            Part::Cost => {
+                let longest = [
+                    &costs::AGE,
+                    &services::WORKFLOW_HISTORY,
+                    &dashboard::OPEN_PAGE,
+                ];
+                longest.iter().all(|figure| figure.name != self.name)
+            }
             _ => COMPARED.contains(&self.name),
         }
     }
