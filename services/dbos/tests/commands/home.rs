@@ -165,6 +165,21 @@ fn a_restart_tells_why_a_node_refuses() {
 }
 
 #[test]
+fn up_starts_the_nodes_that_were_killed_just_before() {
+    let home = Home::new();
+    home.dbos(&["cluster", "up", "--name", "three"]);
+    for node in 1..=3 {
+        let path = home.path().join(format!("dbos/three/node-{node}/pid"));
+        let pid = std::fs::read_to_string(path).unwrap();
+        let pid = Pid::from_raw(pid.trim().parse().unwrap()).unwrap();
+        rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
+    }
+    let [report, _] = home.dbos(&["cluster", "up", "--name", "three", "--json"]);
+    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+    assert_eq!(report["started"], serde_json::json!([1, 2, 3]));
+}
+
+#[test]
 fn an_interrupted_restart_leaves_no_node_stopped() {
     let home = Home::new();
     home.up("one", &[]);

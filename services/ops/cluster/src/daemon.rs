@@ -55,9 +55,11 @@ impl Daemon {
         self.pid().and_then(state) == Some('T')
     }
 
-    /// True if it is running although an interrupted command has asked it to stop.
+    /// True if it is running although it was killed, or an interrupted command has asked it to stop.
     pub fn is_stopping(&self) -> bool {
-        read_pid(&self.stopping_path()).is_some_and(|pid| Some(pid) == self.pid())
+        let killed = read_pid(&self.pid_path).filter(|pid| is_killed(*pid));
+        let ending = killed.or_else(|| read_pid(&self.stopping_path()));
+        ending.is_some_and(|pid| Some(pid) == self.pid())
     }
 
     fn stopping_path(&self) -> PathBuf {
@@ -283,6 +285,14 @@ fn state(pid: u32) -> Option<char> {
     (parent != "2" && state != 'X').then_some(state)
 }
 
+/// A large process takes many milliseconds to exit. SIGKILL stays pending meanwhile.
+fn is_killed(pid: u32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let pending = status.lines().find_map(|line| line.strip_prefix("ShdPnd:"));
+    let pending = pending.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    pending.is_some_and(|mask| mask & (1 << (Signal::KILL.as_raw() - 1)) != 0)
+}
+
 fn threads(pid: u32) -> usize {
     fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count)
 }
@@ -315,7 +325,9 @@ mod tests {
                 .unwrap();
             child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
             assert!(runs(child.id(), &args));
+            assert!(!is_killed(child.id()));
             child.kill().unwrap();
+            assert!(is_killed(child.id()));
             while runs(child.id(), &args) {}
             assert!(matches!(state(child.id()), None | Some('Z')));
             // `runs` may have done it.

@@ -116,7 +116,7 @@ async fn start(options: &UpOptions) -> Result<Started> {
 }
 
 fn existing(mut spec: ClusterSpec, options: &UpOptions) -> Result<ClusterSpec> {
-    // An interrupted command may have left nodes that are about to exit.
+    // A kill or an interrupted command may have left nodes that are about to exit.
     let mut stopping = spec.ids();
     stopping.retain(|node| process::daemon(&spec, *node).is_stopping());
     process::stop(&spec, stopping.into_iter())?;
