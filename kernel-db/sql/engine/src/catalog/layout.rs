@@ -103,15 +103,12 @@ impl Catalog {
 impl Table {
     /// True if this definition has replaced the rows of `old` by a copy in other partitions.
     pub(super) fn has_moved_from(&self, old: &Self) -> bool {
-        let place = |table: &Self| {
-            let key = table.primary_key.first().filter(|_| table.home.is_none());
-            let column = key.and_then(|key| table.columns.get(*key));
-            (
-                table.home,
-                column.map(|own| (own.name.clone(), own.data_type)),
-            )
+        let key = |table: &Self| {
+            let column = table.columns.get(*table.primary_key.first()?)?;
+            Some((column.name.clone(), column.data_type))
         };
-        self.id != old.id && place(self) != place(old)
+        let has_other_key = self.home.is_none() && key(self) != key(old);
+        self.id != old.id && (self.home != old.home || has_other_key)
     }
 }
 
