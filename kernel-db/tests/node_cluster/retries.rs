@@ -52,6 +52,8 @@ async fn i11_a_late_original_does_not_run_again_after_its_row_has_moved() {
         "BEGIN; ALTER TABLE h DROP CONSTRAINT h_pkey, ADD PRIMARY KEY (j); COMMIT",
         "BEGIN; ALTER TABLE h SET (dbos.layout = home); COMMIT",
         "ALTER TABLE h SET (dbos.layout = spread)",
+        "BEGIN; CREATE TABLE n (k int4 PRIMARY KEY, j int4, v int4); \
+         INSERT INTO n SELECT * FROM h; DROP TABLE h; ALTER TABLE n RENAME TO h; COMMIT",
     ];
     for (round, change) in (1..).zip(changes) {
         let abandoned = connect(&cluster, round * 10).await;
@@ -61,7 +63,7 @@ async fn i11_a_late_original_does_not_run_again_after_its_row_has_moved() {
         query(&client, change).await;
         assert_eq!(query(&abandoned, add).await, repeated, "{change}");
     }
-    assert_eq!(query(&client, "SELECT v FROM h").await, "3");
+    assert_eq!(query(&client, "SELECT v FROM h").await, "4");
 }
 
 /// A change of the schema cuts a query into several requests, of which a client can name the first only.

@@ -11,7 +11,7 @@ use super::work::{rows_between, stored_version};
 use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::FIRST_VERSION;
 use kernel_base::transaction::Store;
-use kernel_sql_engine::catalog::{Catalog, Object, upgrade};
+use kernel_sql_engine::catalog::{Catalog, Object, Relation, upgrade};
 
 /// A removal is remembered for this many versions. A node that is further behind starts over.
 pub(super) const REMOVALS_KEPT: u64 = 1024;
@@ -74,6 +74,8 @@ fn damaged() -> Error {
 /// One refresh under way. The caller sends each request to the system group's leader.
 pub struct Refresh {
     catalog: Catalog,
+    /// The catalogue at the start.
+    before: Catalog,
     /// The version and oid at which the next page starts.
     from: (u64, u32),
     /// All removals after this version are needed. A load from scratch needs none before its first
@@ -86,6 +88,7 @@ impl Refresh {
     pub fn of(catalog: &Catalog) -> Self {
         Self {
             catalog: catalog.clone(),
+            before: catalog.clone(),
             from: (catalog.version + 1, 0),
             known: Some(catalog.version).filter(|version| *version > FIRST_VERSION),
             must_migrate: false,
@@ -127,7 +130,7 @@ impl Refresh {
                 // A restore has reused the oid since this removal.
                 [] if self.catalog.object(oid).is_some_and(is_newer) => {}
                 [] => drop(self.catalog.uninstall(oid)),
-                value => self.catalog.install(Object::from_bytes(value)?),
+                value => self.install(Object::from_bytes(value)?),
             }
         }
         if kind == MORE {
@@ -137,6 +140,18 @@ impl Refresh {
         catalog.version = catalog.version.max(version);
         upgrade::keep_released_locale(&mut catalog);
         Ok(Some(catalog))
+    }
+
+    /// A table that takes the name of another counts as a move: the same statement may now run in
+    /// another partition.
+    fn install(&mut self, object: Object) {
+        if let Object::Table(new) = &object
+            && let Some(Relation::Table(old)) = self.before.relation_in(new.meta.parent, &new.name)
+            && old.meta.oid != new.meta.oid
+        {
+            self.catalog.moved_version = new.meta.version;
+        }
+        self.catalog.install(object);
     }
 }
 
