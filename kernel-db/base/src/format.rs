@@ -56,6 +56,8 @@ pub enum Format {
     AttachedChunks,
     /// A schema change that leaves out the version rows of some partitions.
     PartialVersionRows,
+    /// Claims in a branch, and `SnapshotTs::branch`.
+    BranchClaims,
 }
 
 impl Format {
@@ -82,6 +84,7 @@ impl Format {
             Self::ReplacedKeys => 16,
             Self::AttachedChunks => 16,
             Self::PartialVersionRows => 16,
+            Self::BranchClaims => 16,
         }
     }
 

@@ -177,6 +177,7 @@ mod tests {
             body: Some(call::Body::SnapshotTs(SnapshotTs {
                 group: 7,
                 passes_large: false,
+                branch: Some(1),
             })),
         })
     }

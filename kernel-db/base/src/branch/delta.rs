@@ -43,6 +43,16 @@ pub fn is_branch_key(key: &[u8]) -> bool {
     table_of(key) == REGISTRY_ID || Lane::ALL.contains(&table_of(key))
 }
 
+/// The number of the branch whose delta has the key, if any, and the storage id of the key's table.
+pub fn branch_and_table(key: &[u8]) -> (Option<u32>, u32) {
+    let lane = table_of(key);
+    if !Lane::ALL.contains(&lane) {
+        return (None, lane);
+    }
+    let table = table_of(key.get(PREFIX_BYTES..).unwrap_or_default());
+    (Some((lane - FIRST_LANE) / 2), table)
+}
+
 /// Reverses [`Lane::key`].
 pub fn trunk_key(key: &Bytes) -> Bytes {
     key.slice(PREFIX_BYTES.min(key.len())..)

@@ -41,6 +41,7 @@ fn frames() -> [frame::Body; 4] {
             body: Some(call::Body::SnapshotTs(SnapshotTs {
                 group: 7,
                 passes_large: false,
+                branch: Some(1),
             })),
         }),
         frame::Body::Answer(Answer {

@@ -183,6 +183,7 @@ pub(super) fn bounds(deadline: Instant) -> Bounds {
         overtime: Default::default(),
         deadline: deadline.into_std(),
         lock_wait: None,
+        branch: None,
     }
 }
 

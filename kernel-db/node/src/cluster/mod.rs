@@ -183,14 +183,22 @@ impl Cluster {
     }
 
     pub async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
-        self.newest_with(group, LargeCommits::Await, deadline).await
+        self.newest_with(group, LargeCommits::Await, None, deadline)
+            .await
     }
 
-    async fn newest_with(&self, group: u32, large: LargeCommits, deadline: Instant) -> Result<u64> {
+    async fn newest_with(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        branch: Option<u32>,
+        deadline: Instant,
+    ) -> Result<u64> {
         let passes_large = large == LargeCommits::Pass;
         let body = call::Body::SnapshotTs(SnapshotTs {
             group,
             passes_large,
+            branch,
         });
         let (node, response) = self.ask_leader(group, body, deadline).await?;
         match response {

@@ -54,9 +54,11 @@ impl LocalReplicas {
         match body {
             call::Body::SnapshotTs(ask) => {
                 self.keep_for_reads(ask.group);
-                let latest = self
-                    .event_loop
-                    .snapshot_ts(ask.group, large_commits(ask.passes_large));
+                let latest = self.event_loop.snapshot_ts(
+                    ask.group,
+                    large_commits(ask.passes_large),
+                    ask.branch,
+                );
                 async move {
                     latest
                         .await

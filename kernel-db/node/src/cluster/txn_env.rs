@@ -157,9 +157,20 @@ impl Env for NodeEnv {
         topology.voters(group) == [node] && topology.is_settled(group, node)
     }
 
-    fn latest_ts(&self, group: u32, large: LargeCommits, deadline: Instant) -> Task<Result<u64>> {
+    fn latest_ts(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        branch: Option<u32>,
+        deadline: Instant,
+    ) -> Task<Result<u64>> {
         let cluster = Rc::clone(&self.cluster);
-        async move { cluster.newest_with(group, large, deadline.into()).await }.boxed_local()
+        async move {
+            cluster
+                .newest_with(group, large, branch, deadline.into())
+                .await
+        }
+        .boxed_local()
     }
 
     fn promise(

@@ -333,10 +333,15 @@ impl EventLoop {
     }
 
     /// Latest committed timestamp of `group`, led from here.
-    pub fn snapshot_ts(&self, group: u32, large: LargeCommits) -> oneshot::Receiver<Result<u64>> {
+    pub fn snapshot_ts(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        branch: Option<u32>,
+    ) -> oneshot::Receiver<Result<u64>> {
         let (sender, receiver) = oneshot::channel();
         let id = self.wait_for(Waiter::Ts(sender));
-        self.send(group, Input::SnapshotTs { id, large });
+        self.send(group, Input::SnapshotTs { id, large, branch });
         receiver
     }
 

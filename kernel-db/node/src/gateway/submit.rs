@@ -437,6 +437,7 @@ impl Txn {
             deadline: self.deadline.into_std(),
             overtime: self.overtime.clone(),
             lock_wait: self.lock_wait,
+            branch: self.context().branch.map(|branch| branch.number),
         }
     }
 

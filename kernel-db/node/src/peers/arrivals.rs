@@ -173,7 +173,7 @@ impl Arrivals {
         // Answered behind the message, whatever the answer is: Raft has taken it by then, or never will.
         let _ = self
             .event_loop
-            .snapshot_ts(group, LargeCommits::Await)
+            .snapshot_ts(group, LargeCommits::Await, None)
             .await;
         // What Raft takes is committed. It ends in the state, or with the process or the replica. Nothing else may arrive
         // before, since that would take the place of what is being installed.

@@ -14,14 +14,17 @@
 //! * A lease may cover ranges, and so the absence of rows. Its holder may **renew** it, unless it is wanted back.
 //! * A transaction may **keep** leases of its own client: it passes them, and the client updates its copy.
 //! * A **claim** is a short lease that keeps readers out too. Its holder has changes that it has not sent yet, and sends
-//!   them before it gives the claim back. A new leader does not know of claims.
+//!   them before it gives the claim back. A new leader does not know of claims. A claim in a branch delays only
+//!   the readers in that branch.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::locks::{Holder, Locks};
 use super::records::{beside_records, lease_key, recall_key};
 use crate::txn::messages::{LockMode, Span, TxnId};
+use kernel_base::branch::branch_and_table;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_base::transaction::CLAIM_US;
 use kernel_storage::StateStore;
 
@@ -53,6 +56,8 @@ struct Lease {
     keys: usize,
     until_us: u64,
     wanted: bool,
+    /// For a claim in a branch: the branch's number.
+    branch: Option<u32>,
 }
 
 /// See the module's description.
@@ -65,7 +70,8 @@ pub struct Leases {
     ends: BTreeSet<(u64, u64)>,
     /// Wanted back, by holder.
     wanted: BTreeMap<i64, BTreeSet<u64>>,
-    claims: BTreeSet<u64>,
+    /// Each a branch and a number.
+    claims: BTreeSet<(Option<u32>, u64)>,
     /// Of all leases.
     keys: usize,
     /// No lease that may be told is longer, as the log says; 0: there is none.
@@ -156,6 +162,7 @@ impl Leases {
             keys,
             until_us,
             wanted: false,
+            branch: None,
         };
         self.leases.insert(number, lease);
     }
@@ -195,18 +202,23 @@ impl Leases {
         now_us: u64,
     ) -> Option<i64> {
         let mut ranges = locks.leased_by(self.of_holder(holder, lease)?).to_vec();
-        ranges.retain(|range| range.from.starts_with(&table.to_be_bytes()));
+        ranges.retain(|range| branch_and_table(&range.from).1 == table);
+        let (branch, _) = branch_and_table(&ranges.first()?.from);
+        if branch.is_some() && !Format::BranchClaims.is_active() {
+            return None;
+        }
         let refuses = |other: &Holder| {
             self.of_holder(holder, other.txn.number as i64) != Some(other.txn)
                 || self.is_wanted(other.txn)
         };
-        if ranges.is_empty() || ranges.iter().any(|range| locks.any(range, refuses)) {
+        if ranges.iter().any(|range| locks.any(range, refuses)) {
             return None;
         }
         let number = self.next() as u64;
         self.granted += 1;
         self.add(number, holder, ranges.len(), end_of(CLAIM_US, now_us));
-        self.claims.insert(number);
+        self.leases.get_mut(&number)?.branch = branch;
+        self.claims.insert((branch, number));
         for range in ranges {
             locks.acquire_leased(id(number), range, true);
         }
@@ -214,21 +226,25 @@ impl Leases {
     }
 
     fn is_claim(&self, txn: TxnId) -> bool {
-        txn == id(txn.number) && self.claims.contains(&txn.number)
+        let is_listed = |lease: &Lease| self.claims.contains(&(lease.branch, txn.number));
+        txn == id(txn.number) && self.leases.get(&txn.number).is_some_and(is_listed)
     }
 
-    /// The number of the newest claim, or 0.
-    pub fn newest_claim(&self) -> u64 {
-        self.claims.last().copied().unwrap_or(0)
+    pub fn has_claims(&self) -> bool {
+        !self.claims.is_empty()
     }
 
-    pub fn has_claims_up_to(&self, number: u64) -> bool {
-        self.claims.first().is_some_and(|first| *first <= number)
+    /// The numbers of the claims that a reader in `branch` waits for: those of the trunk, and
+    /// those of its branch.
+    pub fn claims_for(&self, branch: Option<u32>) -> impl Iterator<Item = u64> {
+        let places = std::iter::once(None).chain(branch.map(Some));
+        let claims = places.flat_map(|place| self.claims.range((place, 0)..=(place, u64::MAX)));
+        claims.map(|(_, number)| *number)
     }
 
     /// As [`Leases::want`], for a reader of the whole partition.
-    pub fn want_claims(&mut self) -> Vec<Span> {
-        self.want_all(self.claims.iter().copied().map(id).collect())
+    pub fn want_claims(&mut self, branch: Option<u32>) -> Vec<Span> {
+        self.want_all(self.claims_for(branch).map(id).collect())
     }
 
     /// True if `txn` is a lease.
@@ -294,7 +310,7 @@ impl Leases {
     fn remove(&mut self, number: u64) -> Option<TxnId> {
         let lease = self.leases.remove(&number)?;
         self.keys -= lease.keys;
-        self.claims.remove(&number);
+        self.claims.remove(&(lease.branch, number));
         self.ends.remove(&(lease.until_us, number));
         if let Some(wanted) = self.wanted.get_mut(&lease.holder) {
             wanted.remove(&number);
@@ -329,6 +345,7 @@ pub fn recall_span(holder: i64) -> Span {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use kernel_base::branch::Branch;
 
     use super::*;
 
@@ -355,5 +372,30 @@ mod tests {
         }
         assert_eq!(leases.recalled(7), None);
         assert!(leases.may_grant(&locks, &[key("a")], &[]));
+    }
+
+    #[test]
+    fn a_claim_in_a_branch_delays_only_the_readers_in_that_branch() {
+        const TABLE: u32 = 9;
+        let mut leases = Leases::default();
+        let mut locks = Locks::default();
+        let branch = Branch {
+            number: 3,
+            ..Branch::default()
+        };
+        let [from, to] = [1, 2].map(|byte| [&TABLE.to_be_bytes()[..], &[0, 0, byte]].concat());
+        let in_branch = branch.services_lane().range(&from, &to);
+        let [of_branch, of_trunk] =
+            [(5, in_branch), (6, (from, to))].map(|(holder, (from, to))| {
+                let lease = leases.next();
+                let range = Span::range(from.into(), to.into());
+                leases.grant(&mut locks, holder, vec![range], 1_000, 0);
+                leases.claim(&mut locks, (holder, lease), TABLE, 0).unwrap() as u64
+            });
+        let awaited = |branch| Vec::from_iter(leases.claims_for(branch));
+        assert_eq!(awaited(None), [of_trunk]);
+        assert_eq!(awaited(Some(4)), [of_trunk]);
+        assert_eq!(awaited(Some(3)), [of_trunk, of_branch]);
+        assert_eq!(leases.want_claims(None), [recall_span(6)]);
     }
 }

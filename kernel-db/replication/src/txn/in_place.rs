@@ -70,7 +70,7 @@ pub trait LocalLeader {
     fn run(&mut self, now: Now, statement: &mut dyn FnMut(&mut dyn Leader)) -> Option<bool>;
 
     /// The response to `Input::SnapshotTs`, unless that would wait.
-    fn latest_ts(&mut self, now: Now, large: LargeCommits) -> Option<u64>;
+    fn latest_ts(&mut self, now: Now, large: LargeCommits, branch: Option<u32>) -> Option<u64>;
 
     /// The response to `Input::SnapshotAt` with the state to read, unless that would wait.
     fn promise(&mut self, ts: u64, large: LargeCommits) -> Option<Arc<dyn StateSnapshot>>;

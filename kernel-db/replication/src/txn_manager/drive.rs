@@ -85,6 +85,8 @@ pub struct Bounds {
     pub overtime: Overtime,
     /// For each lock request.
     pub lock_wait: Option<Duration>,
+    /// The number of the statement's branch. A snapshot waits for the claims there too.
+    pub branch: Option<u32>,
 }
 
 impl Bounds {

@@ -82,7 +82,13 @@ pub trait Env {
     fn is_only_voter(&self, group: u32) -> bool;
 
     /// The latest commit timestamp of `group`.
-    fn latest_ts(&self, group: u32, large: LargeCommits, deadline: Instant) -> Task<Result<u64>>;
+    fn latest_ts(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        branch: Option<u32>,
+        deadline: Instant,
+    ) -> Task<Result<u64>>;
     /// Makes the leader of `group` promise to commit nothing at or below `ts` any more.
     fn promise(
         &self,

@@ -152,7 +152,12 @@ impl Explicit {
             return Ok(View::Latest);
         }
         let groups: Vec<u32> = (1..=manager.partitions()).collect();
-        let fresh = manager.snapshot(&groups, LargeCommits::Pass, job.bounds.deadline);
+        let fresh = manager.snapshot(
+            &groups,
+            LargeCommits::Pass,
+            job.bounds.branch,
+            job.bounds.deadline,
+        );
         let snapshot = Snapshot {
             first_updater_wins: true,
             validated: isolation == Isolation::Serializable && !job.read_only,

@@ -225,7 +225,7 @@ impl TxnManager {
         bounds: &Bounds,
     ) -> Result<Got> {
         self.await_last_holders(holds).await?;
-        let snapshot = self.snapshot(scope, LargeCommits::Pass, bounds.end());
+        let snapshot = self.snapshot(scope, LargeCommits::Pass, bounds.branch, bounds.end());
         Ok(Got::Snapshot(snapshot.await?))
     }
 

@@ -292,7 +292,12 @@ impl TxnManager {
         for _ in 0..runs_max {
             let fresh = self.within(
                 &job.bounds,
-                self.snapshot(&groups, LargeCommits::Pass, job.bounds.end()),
+                self.snapshot(
+                    &groups,
+                    LargeCommits::Pass,
+                    job.bounds.branch,
+                    job.bounds.end(),
+                ),
             );
             let snapshot = Snapshot {
                 validated: !(is_long && job.body.is_read_committed()),

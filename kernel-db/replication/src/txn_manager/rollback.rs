@@ -255,6 +255,7 @@ impl TxnManager {
             overtime: super::Overtime::default(),
             deadline: self.now() + LEADER_WITHIN,
             lock_wait: Some(LOCK_WITHIN),
+            branch: None,
         };
         let locked = groups
             .iter()

@@ -193,7 +193,7 @@ impl TxnManager {
             let drain = |group: u32| async move {
                 while !self.is_over(bounds) {
                     // A snapshot makes the leader apply its last entries at once.
-                    self.snapshot(&[group], LargeCommits::Await, bounds.end())
+                    self.snapshot(&[group], LargeCommits::Await, None, bounds.end())
                         .await?;
                     match self.copy_step(copy, group, relocate, bounds).await {
                         Ok(Copied::All) => return Ok(()),

@@ -82,7 +82,7 @@ impl TxnManager {
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<u64>> {
         self.env.assume_open_snapshot();
-        Box::pin(self.latest(groups, LargeCommits::Await, deadline))
+        Box::pin(self.latest(groups, LargeCommits::Await, None, deadline))
     }
 
     /// Where each of `groups` can be read at `ts`.
@@ -96,15 +96,17 @@ impl TxnManager {
         Box::pin(self.promises(groups, ts, LargeCommits::Await, deadline))
     }
 
+    /// `branch` is as [`super::Bounds::branch`].
     pub fn fresh<'a>(
         &'a self,
         groups: &'a [u32],
         large: LargeCommits,
+        branch: Option<u32>,
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<Fresh>> {
         Box::pin(async move {
             let open = self.env.open_snapshot();
-            let ts = self.latest(groups, large, deadline).await?;
+            let ts = self.latest(groups, large, branch, deadline).await?;
             if let Some(open) = &open {
                 open.store(ts, Ordering::Relaxed);
             }
@@ -113,16 +115,22 @@ impl TxnManager {
         })
     }
 
-    async fn latest(&self, groups: &[u32], large: LargeCommits, deadline: Instant) -> Result<u64> {
+    async fn latest(
+        &self,
+        groups: &[u32],
+        large: LargeCommits,
+        branch: Option<u32>,
+        deadline: Instant,
+    ) -> Result<u64> {
         let now = self.env.leader_time();
         let latest = |group: &u32| {
-            let latest = self.at_leader(*group, |leader| leader.latest_ts(now, large));
+            let latest = self.at_leader(*group, |leader| leader.latest_ts(now, large, branch));
             match latest.flatten() {
                 Some(latest) => {
                     self.env.keep_for_reads(*group);
                     Either::Left(ready(Ok(latest)))
                 }
-                None => Either::Right(self.env.latest_ts(*group, large, deadline)),
+                None => Either::Right(self.env.latest_ts(*group, large, branch, deadline)),
             }
         };
         let all = try_join_all(groups.iter().map(latest)).await?;
@@ -159,10 +167,11 @@ impl TxnManager {
         &'a self,
         groups: &'a [u32],
         large: LargeCommits,
+        branch: Option<u32>,
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<Snapshot>> {
         Box::pin(async move {
-            let Fresh { ts, sources, open } = self.fresh(groups, large, deadline).await?;
+            let Fresh { ts, sources, open } = self.fresh(groups, large, branch, deadline).await?;
             Ok(Snapshot {
                 ts,
                 taken_us: self.env.wall_us().max(ts),

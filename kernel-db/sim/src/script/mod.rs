@@ -193,7 +193,14 @@ impl Script {
                 self.request("add", node, &[node, second(0), 0], command)?;
                 self.settle(&[1, 2, 3])
             }
-            "snapshot-ts" => self.input(node, Input::SnapshotTs { id, large }),
+            "snapshot-ts" => self.input(
+                node,
+                Input::SnapshotTs {
+                    id,
+                    large,
+                    branch: None,
+                },
+            ),
             "snapshot-at" => {
                 self.promised = self.last_ts + arg(numbers, 2, command)? * 1000;
                 let ts = self.promised;

@@ -64,7 +64,7 @@ pub enum What {
     /// Of a transaction that a gateway runs.
     Work(Work),
     Shipped(Arc<dyn ShippedStatement>),
-    SnapshotTs(LargeCommits),
+    SnapshotTs(LargeCommits, Option<u32>),
     SnapshotAt {
         ts: u64,
         rows: Vec<Row>,
@@ -346,7 +346,7 @@ impl Clients {
                         rows: rows.iter().filter(of_group).copied().collect(),
                     }
                 } else {
-                    What::SnapshotTs(LargeCommits::Await)
+                    What::SnapshotTs(LargeCommits::Await, None)
                 };
                 (group, what)
             }

@@ -282,7 +282,7 @@ impl World {
                 };
                 plain(Task::Run(Arc::new(recalls)), waited)
             }
-            What::SnapshotTs(large) => Input::SnapshotTs { id, large },
+            What::SnapshotTs(large, branch) => Input::SnapshotTs { id, large, branch },
             What::Promise(ts, large) => {
                 self.watch.asks(question, ts);
                 Input::SnapshotAt { id, ts, large }
@@ -349,6 +349,7 @@ impl World {
             Input::SnapshotTs {
                 id,
                 large: LargeCommits::Await,
+                branch: None,
             },
         )
     }

@@ -60,6 +60,7 @@ fn bounds(timeout: Duration) -> Bounds {
         overtime: Default::default(),
         deadline: (Instant::now() + timeout).into_std(),
         lock_wait: None,
+        branch: None,
     }
 }
 

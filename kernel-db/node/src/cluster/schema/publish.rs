@@ -108,6 +108,7 @@ impl Schema {
             deadline: deadline.into_std(),
             overtime: Default::default(),
             lock_wait: None,
+            branch: None,
         };
         loop {
             match self.copy_version_row(&bounds).await {

@@ -140,5 +140,6 @@ fn bounds_until(deadline: Instant) -> Bounds {
         deadline: deadline.into_std(),
         overtime: Default::default(),
         lock_wait: None,
+        branch: None,
     }
 }

@@ -92,7 +92,10 @@ pub(super) async fn run(gateway: &Gateway, id: IndexId, statement: &Bounds) -> R
 
 async fn fresh(gateway: &Gateway, groups: &[u32]) -> Result<Fresh> {
     let deadline = (Instant::now() + MAINTENANCE_TIMEOUT).into_std();
-    (gateway.txns.fresh(groups, LargeCommits::Await, deadline)).await
+    (gateway
+        .txns
+        .fresh(groups, LargeCommits::Await, None, deadline))
+    .await
 }
 
 fn repartitioned() -> Error {

@@ -69,9 +69,10 @@ impl Gateway {
                 return Box::pin(self.open_earlier(read, &moment, groups, env, deadline)).await;
             }
             (None, _) => {
+                let branch = read.context.branch.map(|branch| branch.number);
                 let fresh = self
                     .txns
-                    .fresh(&groups, LargeCommits::Pass, deadline.into_std())
+                    .fresh(&groups, LargeCommits::Pass, branch, deadline.into_std())
                     .await?;
                 self.cluster.store_of(fresh, cancel)
             }

@@ -112,6 +112,7 @@ impl Gateway {
                 overtime: Default::default(),
                 deadline: deadline.into_std(),
                 lock_wait: None,
+                branch: None,
             },
             harmless: Rc::default(),
         };

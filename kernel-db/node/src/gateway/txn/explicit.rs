@@ -193,6 +193,7 @@ impl Gateway {
             deadline: (Instant::now() + timeout.duration()).into_std(),
             overtime: timeout.overtime(),
             lock_wait: lock_wait(&connection.info),
+            branch: self.schema.of_branch.as_ref().map(|of| of.branch.number),
         }
     }
 

@@ -543,7 +543,9 @@ impl Gateway {
             return Ok(None);
         }
         let groups: Vec<u32> = self.placement.partition_groups().collect();
-        let fresh = self.txns.fresh(&groups, LargeCommits::Pass, bounds.end());
+        let fresh = self
+            .txns
+            .fresh(&groups, LargeCommits::Pass, None, bounds.end());
         let newest = fresh.await?.ts.cast_signed();
         Ok(Some(newest.max(kernel_host::clock::wall_us())))
     }

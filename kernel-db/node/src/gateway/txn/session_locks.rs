@@ -94,6 +94,7 @@ impl Lease {
             overtime: Default::default(),
             deadline: self.expires.get(),
             lock_wait: None,
+            branch: None,
         };
         let mut renewed = self.confirm(&bounds).await;
         while renewed.is_err() && self.kind != SessionLock::No && Instant::now() < bounds.deadline {

@@ -54,7 +54,7 @@ impl<S: StateStore> InPlace<'_, S> {
             let rows = rows.map_err(|_| Refusal::Unsuited)?;
             reading.load_rows_left = reading.load_rows_left.saturating_sub(rows);
         }
-        let hides_rows = (executor.locks.has_writers() || executor.leases.newest_claim() > 0)
+        let hides_rows = (executor.locks.has_writers() || executor.leases.has_claims())
             && !(self.config.injected).is(InjectedBug::OverlayReadPassesPrepared);
         let locks = hides_rows.then_some(&executor.locks);
         let mut view = executor.overlay.begin_under(locks);
@@ -146,11 +146,11 @@ impl<S: StateStore> LocalLeader for InPlace<'_, S> {
         Some(saw_uncommitted)
     }
 
-    fn latest_ts(&mut self, now: Now, large: LargeCommits) -> Option<u64> {
+    fn latest_ts(&mut self, now: Now, large: LargeCommits, branch: Option<u32>) -> Option<u64> {
         let executor = &mut *self.executor;
         let doubt = &executor.doubt;
         let is_certain = doubt.is_settled_up_to(doubt.newest(), executor.committed_index, large)
-            && executor.leases.newest_claim() == 0
+            && executor.leases.claims_for(branch).next().is_none()
             && executor.reads.lease().valid(now.mono_us);
         is_certain.then_some(executor.committed_ts)
     }

@@ -161,7 +161,7 @@ impl<S: StateStore> Executor<S> {
         kept.map(owners).unwrap_or_default()
     }
 
-    /// Extends leases and returns their numbers, or ends them if the length is 0.
+    /// Extends leases, or ends them if the length is 0. Returns their numbers.
     fn renew(
         &mut self,
         config: &ReplicaConfig,
@@ -177,6 +177,7 @@ impl<S: StateStore> Executor<S> {
             if length_us == 0 {
                 self.leases.give_back(holder, *number);
                 self.release(txn);
+                renewed.push(*number);
             } else if self.leases.may_renew(txn, length_us) {
                 if !config.injected.is(InjectedBug::RenewalForgotten) {
                     self.leases.renew(txn, length_us, now.mono_us);

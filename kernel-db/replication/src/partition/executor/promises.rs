@@ -22,6 +22,7 @@ pub(super) struct FreshWait {
     pub(super) id: u64,
     prepare: u64,
     claim: u64,
+    branch: Option<u32>,
     large: LargeCommits,
 }
 
@@ -34,6 +35,7 @@ impl<S: StateStore> Executor<S> {
         now: Now,
         id: u64,
         large: LargeCommits,
+        branch: Option<u32>,
         out: &mut Vec<Output>,
     ) {
         if self.fresh.len() >= config.queue_max {
@@ -46,37 +48,37 @@ impl<S: StateStore> Executor<S> {
             });
             return;
         }
-        let claim = self.leases.newest_claim();
+        let claim = self.leases.claims_for(branch).max().unwrap_or(0);
         let prepare = self.doubt.newest();
         self.fresh.push(FreshWait {
             id,
             prepare,
             claim,
+            branch,
             large,
         });
         if claim > 0 {
-            self.overlay.written.extend(self.leases.want_claims());
+            self.overlay.written.extend(self.leases.want_claims(branch));
             self.wake(config, now);
         }
         self.release_fresh();
     }
 
     pub(super) fn release_fresh(&mut self) {
-        // Each kind of request waits for all that an earlier one of its kind waits for.
+        // Each kind of request waits for all prepares that an earlier one of its kind waits for.
         let (mut is_stuck, commit) = ([false; 2], self.committed_index);
         self.fresh.retain(|wait| {
             let is_stuck = &mut is_stuck[wait.large as usize];
-            if !*is_stuck
-                && self
+            *is_stuck = *is_stuck
+                || !self
                     .doubt
-                    .is_settled_up_to(wait.prepare, commit, wait.large)
-                && !self.leases.has_claims_up_to(wait.claim)
-            {
+                    .is_settled_up_to(wait.prepare, commit, wait.large);
+            let mut claims = self.leases.claims_for(wait.branch);
+            let waits = *is_stuck || claims.any(|claim| claim <= wait.claim);
+            if !waits {
                 self.reads.push(Answer::SnapshotTs { id: wait.id });
-            } else {
-                *is_stuck = true;
             }
-            *is_stuck
+            waits
         });
     }
 

@@ -328,6 +328,8 @@ pub enum Input {
     SnapshotTs {
         id: u64,
         large: LargeCommits,
+        /// The number of the reader's branch.
+        branch: Option<u32>,
     },
     /// Asks for a promise: everything at or below `ts` is applied here, and later commits are above it. Bounded as
     /// `Request::seen`.

@@ -201,7 +201,7 @@ impl<S: StateStore> Replica<S> {
             Input::Campaign => self.campaign(),
             Input::TransferLeader(to) => self.transfer(to, out),
             Input::StandAside(is_aside) => self.stand_aside(is_aside, out),
-            Input::SnapshotTs { id, large } => self.snapshot_ts(id, large, out),
+            Input::SnapshotTs { id, large, branch } => self.snapshot_ts(id, large, branch, out),
             Input::SnapshotAt { id, ts, large } => self.snapshot_at(id, ts, large, out),
         }
         self.pump(out)
@@ -305,9 +305,15 @@ impl<S: StateStore> Replica<S> {
         }
     }
 
-    fn snapshot_ts(&mut self, id: u64, large: LargeCommits, out: &mut Vec<Output>) {
+    fn snapshot_ts(
+        &mut self,
+        id: u64,
+        large: LargeCommits,
+        branch: Option<u32>,
+        out: &mut Vec<Output>,
+    ) {
         match &mut self.executor {
-            Some(executor) => executor.snapshot_ts(&self.config, self.now, id, large, out),
+            Some(executor) => executor.snapshot_ts(&self.config, self.now, id, large, branch, out),
             None => out.push(Output::SnapshotTs {
                 id,
                 result: Err(self.not_leader()),

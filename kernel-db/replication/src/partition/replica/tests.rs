@@ -344,7 +344,11 @@ fn a_snapshot_or_a_transaction_ends_the_delay_of_a_resolution() {
     let ts = 1_000_000_100;
     let large = LargeCommits::Await;
     for input in [
-        Input::SnapshotTs { id: 1, large },
+        Input::SnapshotTs {
+            id: 1,
+            large,
+            branch: None,
+        },
         Input::SnapshotAt { id: 1, ts, large },
     ] {
         let outputs = settle(&mut resolving(), input);

@@ -152,6 +152,7 @@ impl<B: Body> Received<B> {
                 deadline: now,
                 overtime: Overtime::default(),
                 lock_wait: (!statement.may_wait).then_some(Duration::ZERO),
+                branch: None,
             },
         };
         let runner = Runner {

@@ -295,10 +295,16 @@ impl Env for SimEnv {
         self.only_voter.borrow().contains(&group)
     }
 
-    fn latest_ts(&self, group: u32, large: LargeCommits, deadline: Instant) -> Task<Result<u64>> {
+    fn latest_ts(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        branch: Option<u32>,
+        deadline: Instant,
+    ) -> Task<Result<u64>> {
         let asked = self
             .clone()
-            .ask_leader(group, What::SnapshotTs(large), deadline);
+            .ask_leader(group, What::SnapshotTs(large, branch), deadline);
         Box::pin(async move {
             match asked.await? {
                 (_, Heard::Ts(ts)) => ts,

@@ -329,5 +329,6 @@ fn bounds(env: &SimEnv, timeout: Duration) -> Bounds {
         overtime: Default::default(),
         deadline: env.now() + timeout,
         lock_wait: None,
+        branch: None,
     }
 }

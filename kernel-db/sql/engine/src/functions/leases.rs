@@ -64,7 +64,7 @@ fn length_of(ms: i32) -> Result<u64> {
 }
 
 /// `lease_renew(holder, leases, milliseconds)`: extends the leases that are not wanted back, and returns their numbers. With 0
-/// milliseconds it gives them back.
+/// milliseconds it gives them back, and returns those that had not ended.
 fn lease_renew(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     let [
         Value::Int8(holder),
