@@ -82,7 +82,9 @@ END
 $$;
 
 -- Renames and unlinks stored files in their order, and then calls fs.store_batch with the remaining
--- arguments. The file in_files[n] has the name in_old_names[n] in in_sources[n]. It is unlinked if
+-- arguments. An empty directory can be unlinked too.
+--
+-- The file in_files[n] has the name in_old_names[n] in in_sources[n]. It is unlinked if
 -- in_targets[n] is NULL. Otherwise it gets in_new_names[n] there, which is free or belongs to the file
 -- in_replaced[n]. If the mount has lost its leases, a change may no longer fit. It is then left out, and
 -- its file is returned without a name.
@@ -104,6 +106,7 @@ DECLARE
     folder     text;
     new_folder text;
     taken      int8;
+    entry_kind int4;
 BEGIN
     SELECT epoch INTO current FROM fs.tree WHERE home = in_home AND user_name = in_user;
     FOR n IN 1 .. cardinality(in_files) LOOP
@@ -112,9 +115,12 @@ BEGIN
             source := in_sources[n];
             folder := fs.lock_folder(in_home, in_user, source);
         END IF;
-        PERFORM 1 FROM directory WHERE home = in_home AND user_name = in_user AND parent = folder
-                                   AND name = in_old_names[n] AND file_id = inode AND kind <> 0 FOR UPDATE;
-        IF NOT FOUND THEN
+        SELECT kind INTO entry_kind FROM directory WHERE home = in_home AND user_name = in_user AND parent = folder
+                                                     AND name = in_old_names[n] AND file_id = inode FOR UPDATE;
+        IF entry_kind IS NULL OR entry_kind = 0 AND (in_targets[n] IS NOT NULL OR EXISTS (
+            SELECT 1 FROM directory
+            WHERE home = in_home AND user_name = in_user AND parent = fs.child_path(folder, in_old_names[n])))
+        THEN
             RETURN NEXT;
             CONTINUE;
         ELSIF in_targets[n] IS NULL THEN

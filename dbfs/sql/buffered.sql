@@ -56,3 +56,27 @@ BEGIN
     PERFORM fs.write_parallel(in_home, in_user, in_inode, in_mount, in_offsets, in_data, modified);
 END
 $$;
+
+-- Stores the changes of attributes that were buffered with a file's writes, at the time in_changed. The
+-- mode, the owner and the group each come with the value that the program has replaced. If that value is
+-- gone, another client has made a later change, which stays. Returns true.
+CREATE OR REPLACE FUNCTION fs.set_buffered_attributes(in_home int8, in_user text, in_inode int8, in_old_mode int4,
+                                                      in_mode int4, in_old_uid int8, in_uid int8, in_old_gid int8,
+                                                      in_gid int8, in_accessed timestamptz, in_accessed_ns int4,
+                                                      in_modified timestamptz, in_modified_ns int4, in_changed timestamptz)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE directory
+        SET mode = CASE WHEN coalesce(mode, 33188) = in_old_mode THEN coalesce(32768 | in_mode, mode) ELSE mode END,
+            uid = CASE WHEN uid IS NOT DISTINCT FROM in_old_uid THEN coalesce(in_uid, uid) ELSE uid END,
+            gid = CASE WHEN gid IS NOT DISTINCT FROM in_old_gid THEN coalesce(in_gid, gid) ELSE gid END,
+            accessed_at = coalesce(in_accessed, accessed_at), accessed_ns = coalesce(in_accessed_ns, accessed_ns),
+            modified_at = coalesce(in_modified, modified_at), modified_ns = coalesce(in_modified_ns, modified_ns),
+            changed_at = greatest(changed_at, in_changed), revision = coalesce(revision, 0) + 1
+        WHERE home = in_home AND file_id = in_inode AND user_name = in_user;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'no such inode: %', in_inode USING ERRCODE = 'FS116';
+    END IF;
+    RETURN true;
+END
+$$;

@@ -79,7 +79,7 @@ impl BlockWriter {
         };
         self.kind = self
             .volume
-            .write_buffered(file, &[write], effects, None, &self.history)
+            .write_buffered(file, &[write], effects, None, None, &self.history)
             .await?;
         self.size = self.size.max(offset + data.len() as i64);
         Ok(())

@@ -8,14 +8,11 @@ use futures::future::try_join_all;
 
 use crate::content::copy_overlap;
 use crate::path::Place;
-use crate::tree::Tree;
+use crate::tree::{Kind, Tree};
+use crate::versioned::Head;
 
 /// Blocks of one read; longer ones ask the server, in fewer calls.
 const BLOCKS_MAX: i64 = 64;
-
-/// Values of `directory.kind`.
-const LOCALIZED: i32 = 1;
-const PARALLEL: i32 = 2;
 
 const HEAD: &str = "SELECT kind, file_id, size, block_size, version FROM directory \
                     WHERE home = $1 AND user_name = $2 AND parent = $3 AND name = $4";
@@ -23,16 +20,6 @@ const LOCALIZED_BLOCK: &str =
     "SELECT data FROM localized_file WHERE home = $1 AND file_id = $2 AND block_no = $3";
 const PARALLEL_BLOCK: &str =
     "SELECT data FROM parallel_file WHERE block_key = $1 AND file_id = $2 AND block_no = $3";
-
-/// What a file is as of one version.
-#[derive(PartialEq)]
-struct Head {
-    kind: i32,
-    file_id: i64,
-    size: i64,
-    block_size: i64,
-    version: i64,
-}
 
 /// The bytes of a file that are read: what the range has within its size, and the blocks that have some of them.
 struct Part {
@@ -101,10 +88,8 @@ impl Tree {
             return Ok(None);
         };
         let blocks = part.blocks.clone().map(|number| self.block(&head, number));
-        let blocks = try_join_all(blocks).await?;
-        // Whoever changes a block changes the version in the same transaction.
-        let same = self.head(place).await?.is_some_and(|again| again == head);
-        Ok(same.then(|| part.joined(&blocks)))
+        let blocks = head.read_unchanged(try_join_all(blocks), self.head(place));
+        Ok(blocks.await?.map(|blocks| part.joined(&blocks)))
     }
 
     async fn head(&self, place: &Place<'_>) -> Result<Option<Head>> {
@@ -130,7 +115,7 @@ impl Tree {
 
     fn block_key(&self, head: &Head, number: i64) -> (&'static str, [PartitionKey<'static>; 3]) {
         let (sql, key) = match head.kind {
-            LOCALIZED => (LOCALIZED_BLOCK, self.home),
+            Kind::Localized => (LOCALIZED_BLOCK, self.home),
             // dbfs_block_key of sql/parallel.sql.
             _ => (PARALLEL_BLOCK, head.file_id % 1_073_741_824 + number),
         };
@@ -153,13 +138,13 @@ impl Head {
             return Ok(None);
         }
         let head = Self {
-            kind: rows.field(0, 0)?,
+            kind: Kind::of_number(rows.field(0, 0)?)?,
             file_id: rows.field(0, 1)?,
             size: rows.field(0, 2)?,
             block_size: rows.field::<i32>(0, 3)?.into(),
             version: rows.field(0, 4)?,
         };
-        Ok([LOCALIZED, PARALLEL].contains(&head.kind).then_some(head))
+        Ok((head.kind != Kind::Directory).then_some(head))
     }
 
     /// `None` if it has more than [`BLOCKS_MAX`] blocks.
@@ -206,7 +191,7 @@ mod tests {
     fn parts_of_files_with_short_and_missing_blocks_are_zeros_beyond() {
         // 16 bytes in blocks of 4; the second is short, the third is missing.
         let head = Head {
-            kind: LOCALIZED,
+            kind: Kind::Localized,
             file_id: 1,
             size: 16,
             block_size: 4,

@@ -32,6 +32,7 @@ mod path;
 pub mod posix;
 mod step;
 mod tree;
+mod versioned;
 
 use dbos_client::{Client, Error, PartitionKey, Result, field, first_field};
 
@@ -100,6 +101,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("direct.sql"),
         sql_file!("batches.sql"),
         sql_file!("mounts.sql"),
+        sql_file!("locks.sql"),
         sql_file!("whole_files.sql"),
         sql_file!("revert.sql"),
     ],

@@ -7,13 +7,14 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use dbos_client::{Result, Row, field};
+use dbos_client::{Result, Row};
 use futures::future::try_join_all;
 
 use crate::PARALLEL_BLOCKS_MAX;
-use crate::content::{Piece, copy_overlap};
+use crate::content::Piece;
 use crate::path::Place;
 use crate::tree::{Kind, Tree};
+use crate::versioned::{Head, copy_blocks};
 
 /// A shorter read gains less than its two reads of the version cost.
 const DIRECT_BYTES_MIN: i64 = 128 << 10;
@@ -58,24 +59,22 @@ impl Tree {
         if !is_spread || length < DIRECT_BYTES_MIN {
             return Ok(None);
         }
-        let file = self.stat_place(place).await?;
-        let (block_size, end) = (i64::from(file.block_size), file.size.min(offset + length));
+        let file = Head::from(self.stat_place(place).await?);
+        let end = file.size.min(offset + length);
         if file.kind != Kind::Parallel || end - offset < DIRECT_BYTES_MIN {
             return Ok(None);
         }
-        let (first, last) = (offset / block_size, (end - 1) / block_size);
+        let (first, last) = (offset / file.block_size, (end - 1) / file.block_size);
         if last - first >= PARALLEL_BLOCKS_MAX {
             return Ok(None);
         }
-        let blocks = self.parallel_blocks(file.file_id, first..=last, "").await?;
-        if self.stat_place(place).await? != file {
+        let blocks = self.parallel_blocks(file.file_id, first..=last, "");
+        let now = async { Ok(Some(self.stat_place(place).await?.into())) };
+        let Some(blocks) = file.read_unchanged(blocks, now).await? else {
             return Ok(None);
-        }
+        };
         let mut data = vec![0; (end - offset) as usize];
-        for block in &blocks {
-            let (number, content): (i64, &[u8]) = (field(block, 0)?, field(block, 1)?);
-            copy_overlap(&mut data, offset, content, number * block_size);
-        }
+        copy_blocks(&mut data, offset, file.block_size, &blocks)?;
         Ok(Some(Piece {
             size: file.size,
             version: file.version,

@@ -3,7 +3,7 @@
 //! A list is an extended attribute in Linux's format. Three of its entries are also the permission
 //! bits of the mode. The mode is their only source, so a `chmod` by any client changes the list too.
 
-use dbfs::posix::{Inode, NewInode, Volume};
+use dbfs::posix::{Changes, Inode, NewInode, Volume};
 use fuser::Errno;
 use fuser::asynchronous::{RequestContext, Result};
 
@@ -80,8 +80,17 @@ impl State {
         if caller.uid() != Some(0) && inode.gid.is_some_and(|gid| !is_member(caller, gid)) {
             mode &= !libc::S_ISGID;
         }
-        self.settle(number).await;
         let list = Some(list).filter(|list| is_extended(list));
+        // `cp -p` sets the mode in this way.
+        let changes = Changes {
+            mode: Some(mode),
+            ..Changes::default()
+        };
+        let is_chmod = list.is_none() && !inode.has_xattrs;
+        if is_chmod && self.join_writes(number, changes, caller.pid()).await? {
+            return Ok(());
+        }
+        self.settle(number).await;
         let change = |volume: Volume| async move {
             volume
                 .set_xattr_and_mode(number, (ACCESS, list), mode)

@@ -1,28 +1,42 @@
 //! Changes of an inode's attributes, and its extended attributes, in order with buffered writes.
+//!
+//! `tar` and `cp -p` write a file, set its times, owner and mode, and close it. Those changes **join**
+//! the buffered writes, and share their transaction. Only the process that has written may add to the
+//! buffer, because its `close` reports a failure. A change that removes a permission never waits.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::time::SystemTime;
 
-use dbfs::posix::{Changes, Volume};
-use fuser::asynchronous::{AttrResponse, Result, SetAttr};
-use fuser::{Errno, TimeOrNow};
+use dbfs::posix::{BufferedChanges, Changes, Inode, Volume};
+use fuser::asynchronous::Result;
+use fuser::{Errno, SetAttr, TimeOrNow};
 
-use crate::acl;
+use crate::callers::{self, is_same_process};
 use crate::errno::errno;
 use crate::state::State;
+use crate::{acl, lock, write_back};
+
+const SET_ID: u32 = libc::S_ISUID | libc::S_ISGID;
 
 impl State {
-    pub async fn set_attributes(&self, number: i64, set: SetAttr) -> Result<AttrResponse> {
+    /// Returns the attributes for the reply. `handle` is the descriptor of an `ftruncate`.
+    pub async fn set_attributes(
+        &self,
+        number: i64,
+        set: SetAttr,
+        handle: Option<u64>,
+        thread: u32,
+    ) -> Result<Inode> {
+        if let Some(handle) = handle.filter(|_| set.size.is_some()) {
+            self.check_writable(&self.descriptor(handle)?.file).await?;
+        }
         // A later write-back of mapped pages would replace the time. Linux sends no pages during a
         // truncation, so this would wait for ever then.
         let sets_time = matches!(set.mtime, Some(TimeOrNow::SpecificTime(_)));
         if sets_time && set.size.is_none() && self.may_be_mapped(number) {
             self.page_cache.drop_pages(self.ino(number)).await;
         }
-        let truncated = set.size.and_then(|_| self.open_file(number));
-        let turn = truncated.map(|file| file.shrinking.truncation());
-        let fence = self.settle(number).await;
         let time = |time| match time {
             TimeOrNow::SpecificTime(time) => time,
             TimeOrNow::Now => SystemTime::now(),
@@ -35,16 +49,69 @@ impl State {
             accessed: set.atime.map(time),
             modified: set.mtime.or(set.size.map(|_| TimeOrNow::Now)).map(time),
         };
-        if self.change_locally(number, changes).await.is_none() {
-            let change =
-                |volume: Volume| async move { volume.set_attributes(number, changes, fence).await };
-            self.changing(number, change).await?;
+        if changes.size.is_none() {
+            self.change_attributes(number, changes, thread).await?;
+            return self.attributes(number).await;
         }
-        let attributes = self.attributes(number).await;
-        if let Some(turn) = turn {
-            turn.end_after_reply();
+        let resizing = self.begin_resizing(number).await;
+        self.change_attributes(number, changes, thread).await?;
+        let inode = self.current(number).await?;
+        if let Some(resizing) = resizing {
+            resizing.end(inode.size);
         }
-        attributes
+        Ok(inode)
+    }
+
+    async fn change_attributes(&self, number: i64, changes: Changes, thread: u32) -> Result<()> {
+        if self.join_writes(number, changes, thread).await? {
+            return Ok(());
+        }
+        let fence = self.settle(number).await;
+        if self.change_locally(number, changes).await.is_some() {
+            return Ok(());
+        }
+        let change =
+            |volume: Volume| async move { volume.set_attributes(number, changes, fence).await };
+        self.changing(number, change).await
+    }
+
+    /// Adds changes by `thread` to the file's buffer. False if they must be stored at once.
+    pub async fn join_writes(&self, number: i64, changes: Changes, thread: u32) -> Result<bool> {
+        let Some(file) = self.open_file(number).filter(|_| changes.size.is_none()) else {
+            return Ok(false);
+        };
+        // Linux holds the inode's lock, so no other program of this mount changes it meanwhile.
+        let before = self.current(number).await?;
+        if self.may_remove_permission(&before, changes) {
+            return Ok(false);
+        }
+        let mut after = before.clone();
+        changes.apply_to(&mut after);
+        let mut buffer = lock(&file.buffer);
+        let is_writer = buffer.bytes > 0 && is_same_process(buffer.thread, thread);
+        // SQLite gives each new journal the owner that it has already. Only the change time waits.
+        let is_idle = after == before && changes.mode.is_none() && file.is_open_for_writing();
+        if !(is_writer || is_idle) || buffer.is_foreign() || file.check_fresh().is_err() {
+            return Ok(false);
+        }
+        buffer.writer = callers::current();
+        let joined = buffer.changes.get_or_insert(BufferedChanges::of(&before));
+        joined.add(changes, write_back::now());
+        drop(buffer);
+        self.promises.withdraw_attributes(self.ino(number));
+        Ok(true)
+    }
+
+    /// True unless everyone can do afterwards what they could do before. A write has an effect on
+    /// the set-ID bits, so those count too.
+    fn may_remove_permission(&self, file: &Inode, changes: Changes) -> bool {
+        let shown = self.file_attributes(file);
+        let old_mode = file.mode & 0o7777;
+        let new_mode = changes.mode.unwrap_or(old_mode);
+        let loses_owner = changes.uid.is_some_and(|uid| uid != shown.uid) && shown.uid != 0;
+        let group_matters = file.has_xattrs || old_mode >> 3 & 7 != old_mode & 7;
+        let loses_group = changes.gid.is_some_and(|gid| gid != shown.gid) && group_matters;
+        old_mode & !new_mode != 0 || new_mode & SET_ID != 0 || loses_owner || loses_group
     }
 
     pub async fn xattrs(&self, number: i64) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {

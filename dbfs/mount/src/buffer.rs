@@ -1,8 +1,8 @@
-//! The writes to one file that are not stored yet.
+//! The writes to one file that are not stored yet, and the changes of attributes that have joined them.
 
 use std::time::SystemTime;
 
-use dbfs::posix::{Inode, Write, WriteEffects};
+use dbfs::posix::{BufferedChanges, Inode, Write, WriteEffects};
 use fuser::WriteFlags;
 
 /// One transaction rewrites blocks of at most this many bytes, and at most `BLOCKS_MAX` blocks.
@@ -17,6 +17,10 @@ pub(crate) struct Buffer {
     pub writes: Vec<Write>,
     pub bytes: usize,
     pub writer: crate::callers::Caller,
+    /// The thread of the last write.
+    pub thread: u32,
+    /// They are stored after the writes.
+    pub changes: Option<BufferedChanges>,
     /// The time of the last write, in whole microseconds as it will be stored.
     pub modified: Option<SystemTime>,
     /// As in [`WriteEffects`].
@@ -26,13 +30,29 @@ pub(crate) struct Buffer {
     last_length: usize,
 }
 
+/// A program's write.
+#[derive(Clone, Copy)]
+pub(crate) struct WriteRequest<'a> {
+    /// `None` for an append.
+    pub offset: Option<i64>,
+    /// Where it ends for Linux, which may be wrong about an append.
+    pub end: u64,
+    pub data: &'a [u8],
+    pub flags: WriteFlags,
+    pub thread: u32,
+}
+
 impl Buffer {
-    /// True if it has the writes of another job than the current one.
-    pub fn is_foreign(&self) -> bool {
-        self.bytes > 0 && self.writer != crate::callers::current()
+    pub fn is_empty(&self) -> bool {
+        self.bytes == 0 && self.changes.is_none()
     }
 
-    /// `None` if the buffer is empty.
+    /// True if it has the writes of another job than the current one.
+    pub fn is_foreign(&self) -> bool {
+        !self.is_empty() && self.writer != crate::callers::current()
+    }
+
+    /// `None` if the buffer has no writes.
     pub fn effects(&self) -> Option<WriteEffects> {
         Some(WriteEffects {
             written: self.modified?,
@@ -41,11 +61,11 @@ impl Buffer {
         })
     }
 
-    /// The buffer's write, if it has one of at least `bytes_min` bytes and no other.
+    /// The buffer's write, if it has one of at least `bytes_min` bytes and nothing else.
     pub fn only_write(&self, bytes_min: usize) -> Option<&Write> {
         self.writes
             .first()
-            .filter(|_| self.writes.len() == 1 && self.bytes >= bytes_min)
+            .filter(|_| self.writes.len() == 1 && self.bytes >= bytes_min && self.changes.is_none())
     }
 
     /// The most that a write can add to the bytes that a quota counts, which are whole blocks.
@@ -60,12 +80,16 @@ impl Buffer {
     }
 
     /// As [`Buffer::push`], for a request of the current caller.
-    pub fn push_write(&mut self, offset: Option<i64>, flags: WriteFlags, data: &[u8]) {
-        self.push(offset, data);
+    pub fn push_write(&mut self, write: WriteRequest<'_>) {
+        self.push(write.offset, write.data);
         self.writer = crate::callers::current();
+        self.thread = write.thread;
+        if let Some(changes) = &mut self.changes {
+            changes.note_write();
+        }
         // With direct I/O, Linux leaves both to the file system.
-        self.drops_capability |= !flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        self.drops_set_id |= flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
+        self.drops_capability |= !write.flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        self.drops_set_id |= write.flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
     }
 
     /// Adds bytes at an offset, or at the end of the file.
@@ -96,7 +120,7 @@ impl Buffer {
     /// Takes the bytes after the last block boundary out of a long run. Its successor then starts
     /// with a whole block. An append and a short request stay in one piece.
     pub fn split_tail(&mut self, block_size: i32) -> Self {
-        let [run] = &mut self.writes[..] else {
+        let ([run], None) = (&mut self.writes[..], &self.changes) else {
             return Self::default();
         };
         let stop = end(run).unwrap_or(0);
@@ -159,6 +183,9 @@ impl Buffer {
             if inode.mode & libc::S_IXGRP != 0 {
                 inode.mode &= !libc::S_ISGID;
             }
+        }
+        if let Some(changes) = &self.changes {
+            changes.apply_to(inode);
         }
     }
 }

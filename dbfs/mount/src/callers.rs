@@ -72,7 +72,7 @@ impl Callers {
         if let Some((caller, _)) = known.filter(|(_, at)| at.elapsed() < THREAD_AGE_MAX) {
             return caller;
         }
-        let (name, parent) = name_and_parent(thread)?;
+        let Status { name, parent, .. } = status_of(thread)?;
         // A runner goes on to other jobs, so it is not remembered.
         if name.starts_with(RUNNER_PREFIX) {
             return job_of_runner(&name);
@@ -105,8 +105,20 @@ impl Callers {
     }
 }
 
+/// False if this process cannot see one of the threads.
+pub(crate) fn is_same_process(first: u32, second: u32) -> bool {
+    let process = |thread| Some(status_of(thread)?.process);
+    first != 0 && (first == second || process(first).is_some_and(|id| Some(id) == process(second)))
+}
+
+struct Status {
+    name: String,
+    process: u32,
+    parent: u32,
+}
+
 /// `None` for a thread that this process cannot see.
-fn name_and_parent(thread: u32) -> Option<(String, u32)> {
+fn status_of(thread: u32) -> Option<Status> {
     let (mut file, mut head) = (
         std::fs::File::open(format!("/proc/{thread}/status")).ok()?,
         [0; 512],
@@ -114,5 +126,9 @@ fn name_and_parent(thread: u32) -> Option<(String, u32)> {
     let length = file.read(&mut head).ok()?;
     let status = String::from_utf8_lossy(&head[..length]);
     let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name));
-    Some((field("Name:\t")?.into(), field("PPid:\t")?.parse().ok()?))
+    Some(Status {
+        name: field("Name:\t")?.into(),
+        process: field("Tgid:\t")?.parse().ok()?,
+        parent: field("PPid:\t")?.parse().ok()?,
+    })
 }

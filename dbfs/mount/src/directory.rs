@@ -65,7 +65,7 @@ impl State {
             .iter_mut()
             .filter(|entry| self.open_file(entry.number).is_some())
         {
-            if let Ok(current) = self.current(entry.number).await {
+            if let Ok(current) = self.reported(entry.number).await {
                 let (parent, name) = (entry.parent.clone(), entry.name.clone());
                 *entry = Inode {
                     parent,

@@ -1,32 +1,26 @@
-//! Open files: buffered writing, and reporting writes that failed.
+//! Open files: their descriptors, storing their buffers, and reporting writes that failed.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use dbfs::Kind;
-use dbfs::posix::{FILE_SIZE_MAX, Handle, History, Inode, Volume, Write};
+use dbfs::posix::{Handle, History, Inode, Volume};
 use fuser::asynchronous::Result;
-use fuser::{Errno, FopenFlags, WriteFlags};
-use futures::FutureExt;
+use fuser::{Errno, FopenFlags};
 use futures::future::join_all;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 
 use crate::buffer::Buffer;
 use crate::callers::{self, Caller};
+use crate::killable::killable_for;
 use crate::leased::{Outcome, Touched};
-use crate::lock;
 use crate::locks::HeldLocks;
-use crate::page_cache::Shrinking;
 use crate::read_ahead::ReadAhead;
+use crate::sizes::Reader;
 use crate::state::State;
 use crate::storing::Storing;
 use crate::stream::{BUFFERS_MAX, Portion, Stream};
-
-/// A writer waits while the mount has more bytes than this that are not stored.
-const DIRTY_BYTES_MAX: usize = 64 << 20;
-/// How often that writer looks again.
-const DIRTY_POLL: Duration = Duration::from_millis(2);
+use crate::{here_first, lock};
 
 /// What all descriptors of one inode share.
 pub(crate) struct OpenFile {
@@ -38,13 +32,14 @@ pub(crate) struct OpenFile {
     /// One permit for each buffer that may be on its way.
     pub room: Arc<Semaphore>,
     pub locks: Mutex<HeldLocks>,
-    pub shrinking: Arc<Shrinking>,
     pub block_size: i32,
     pub history: History,
     /// See [`crate::stale`].
     pub is_stale: AtomicBool,
     /// True once the mount has stored a write, or has tried to.
     pub is_written: AtomicBool,
+    /// The number of its descriptors that may write.
+    writers: AtomicUsize,
     kind: Mutex<Kind>,
     /// How many transactions have failed, and the error of the last.
     failures: Mutex<(u64, Errno)>,
@@ -61,8 +56,10 @@ pub(crate) struct Descriptor {
     pub read_ahead: Mutex<ReadAhead>,
     /// True if Linux's page cache is bypassed.
     pub is_direct: bool,
-    /// True if it may back a writable shared mapping.
-    may_dirty_pages: bool,
+    /// `O_RDONLY`, `O_WRONLY` or `O_RDWR`.
+    access: i32,
+    /// Present if it only reads, through the page cache.
+    _reader: Option<Reader>,
     opener: Caller,
 }
 
@@ -71,7 +68,11 @@ impl OpenFile {
     pub fn is_dirty(&self) -> bool {
         self.storing
             .try_settled()
-            .is_none_or(|_settled| lock(&self.buffer).bytes > 0)
+            .is_none_or(|_settled| !lock(&self.buffer).is_empty())
+    }
+
+    pub fn is_open_for_writing(&self) -> bool {
+        self.writers.load(Ordering::SeqCst) > 0
     }
 
     /// True if closing a descriptor has nothing to store, and no lock or claim to release.
@@ -88,11 +89,8 @@ impl OpenFile {
         *failures = (failures.0 + 1, error);
     }
 
-    /// Stores writes in one transaction, or adds them to the batch. The caller holds `storing`.
+    /// Stores a buffer in one transaction, or adds it to the batch. The caller holds `storing`.
     pub async fn store(&self, state: &State, buffer: &Buffer) -> Result<()> {
-        let Some(effects) = buffer.effects() else {
-            return Ok(());
-        };
         self.check_fresh()?;
         let (target, fence) = ((self.number, *lock(&self.kind)), lock(&self.locks).fence());
         if fence.is_none()
@@ -102,10 +100,21 @@ impl OpenFile {
             self.is_written.store(true, Ordering::SeqCst);
             return Ok(());
         }
+        let changes = buffer.changes.as_ref();
         let write = |volume: Volume| async move {
-            volume
-                .write_buffered(target, &buffer.writes, effects, fence, &self.history)
-                .await
+            let writes = &buffer.writes;
+            match (buffer.effects(), changes) {
+                (Some(effects), _) => {
+                    volume
+                        .write_buffered(target, writes, effects, changes, fence, &self.history)
+                        .await
+                }
+                (None, Some(changes)) => {
+                    volume.set_buffered_attributes(self.number, changes).await?;
+                    Ok(target.1)
+                }
+                (None, None) => Ok(target.1),
+            }
         };
         let outcome = |kind: &Kind| match kind {
             Kind::Localized => Outcome::Written(buffer),
@@ -199,7 +208,7 @@ impl State {
                     stream: Mutex::default(),
                     room: Arc::new(Semaphore::new(BUFFERS_MAX)),
                     locks: Mutex::default(),
-                    shrinking: Arc::default(),
+                    writers: AtomicUsize::new(0),
                     block_size: inode.block_size,
                     history: History::new(inode.into()),
                     is_stale: AtomicBool::new(false),
@@ -215,24 +224,45 @@ impl State {
             file.clone()
         };
         let failures = lock(&file.failures).0;
-        let is_direct = self.page_cache.is_bypassed(inode, flags);
+        let is_direct = self.bypasses_page_cache(inode, flags);
+        let access = flags & libc::O_ACCMODE;
+        let is_reader = !is_direct && access == libc::O_RDONLY;
+        file.writers
+            .fetch_add(usize::from(access != libc::O_RDONLY), Ordering::SeqCst);
+        let mut answer = FopenFlags::empty();
+        answer.set(FopenFlags::FOPEN_DIRECT_IO, is_direct);
+        // Such a close has nothing to store. `release` ends the locks that it takes later.
+        answer.set(FopenFlags::FOPEN_NOFLUSH, is_reader && file.is_idle());
         let descriptor = Descriptor {
             file,
             failures_seen: AtomicU64::new(failures),
             read_ahead: Mutex::default(),
             is_direct,
             opener: callers::current(),
-            may_dirty_pages: flags & libc::O_ACCMODE == libc::O_RDWR,
+            access,
+            _reader: is_reader.then(|| self.sizes.add_reader(self.ino(inode.number), inode.size)),
         };
         let handle = self.next_handle();
         lock(&self.descriptors).insert(handle, Arc::new(descriptor));
-        let mut answer = FopenFlags::empty();
-        answer.set(FopenFlags::FOPEN_DIRECT_IO, is_direct);
         if let Some(node) = lock(&self.nodes).get_mut(&inode.number) {
             let cached = node.cached_version.replace(inode.version);
             answer.set(FopenFlags::FOPEN_KEEP_CACHE, cached == Some(inode.version));
         }
         (handle, answer)
+    }
+
+    /// The `close` of one of a descriptor's copies, by the process `owner`.
+    pub async fn close_descriptor(&self, handle: u64, owner: i64, thread: u32) -> Result<()> {
+        let descriptor = self.descriptor(handle)?;
+        let state = self.shared.upgrade().ok_or(Errno::EIO)?;
+        let (sender, closed) = oneshot::channel();
+        // This goes on if the caller is killed, so that its locks outlast its writes.
+        here_first::run(&tokio::runtime::Handle::current(), async move {
+            let synced = state.sync(&descriptor, false).await;
+            let unlocked = state.unlock(&descriptor.file, (false, owner)).await;
+            let _ = sender.send(synced.and(unlocked));
+        });
+        killable_for(thread, async { closed.await.map_err(|_| Errno::EIO)? }).await
     }
 
     pub async fn release(&self, handle: u64) -> Result<()> {
@@ -241,12 +271,15 @@ impl State {
         self.flush(file).await;
         self.end_claim(file).await;
         let unlocked = self.unlock_descriptor(file, handle).await;
-        self.remove_descriptor(handle, file);
+        self.remove_descriptor(handle, &descriptor);
         unlocked
     }
 
-    pub fn remove_descriptor(&self, handle: u64, file: &OpenFile) {
+    pub fn remove_descriptor(&self, handle: u64, descriptor: &Descriptor) {
         lock(&self.descriptors).remove(&handle);
+        let file = &*descriptor.file;
+        let writers = usize::from(descriptor.access != libc::O_RDONLY);
+        file.writers.fetch_sub(writers, Ordering::SeqCst);
         let mut files = lock(&self.files);
         match files.get_mut(&file.number) {
             // `file` is stale, and the inode was opened again.
@@ -258,116 +291,15 @@ impl State {
 
     /// True if Linux may hold dirty pages of the inode.
     pub fn may_be_mapped(&self, number: i64) -> bool {
-        let maps = |open: &Arc<Descriptor>| open.may_dirty_pages && open.file.number == number;
+        let maps =
+            |open: &Arc<Descriptor>| open.access == libc::O_RDWR && open.file.number == number;
         self.open_file(number).is_some() && lock(&self.descriptors).values().any(maps)
-    }
-
-    /// Takes bytes for `offset`, or for the end of the file if `append`.
-    pub async fn write(
-        self: &Arc<Self>,
-        descriptor: &Descriptor,
-        (offset, append): (u64, bool),
-        flags: WriteFlags,
-        data: &[u8],
-    ) -> Result<()> {
-        let file = &descriptor.file;
-        if offset.saturating_add(data.len() as u64) > FILE_SIZE_MAX as u64 {
-            return Err(Errno::EFBIG);
-        }
-        if !file.is_dirty() && file.history.newest().number > 0 {
-            self.check_writable(file).await?;
-        }
-        let mut at = (!append).then_some(offset as i64);
-        for piece in data.chunks(Write::bytes_max(file.block_size)) {
-            if !self.buffer_write(descriptor, at, flags, piece).await? {
-                self.flush(file).await;
-                self.end_claim(file).await;
-                descriptor.check()?;
-                let mut alone = Buffer::default();
-                alone.push_write(at, flags, piece);
-                let _run = file.storing.begin_run().await;
-                file.store(self, &alone).await?;
-            }
-            at = at.map(|at| at + piece.len() as i64);
-        }
-        Ok(())
-    }
-
-    /// As [`State::write`], if a program continues its writes and need not wait. False if nothing
-    /// was written.
-    pub fn write_now(
-        self: &Arc<Self>,
-        descriptor: &Descriptor,
-        (offset, append): (u64, bool),
-        flags: WriteFlags,
-        data: &[u8],
-    ) -> bool {
-        let file = &descriptor.file;
-        let is_plain = offset.saturating_add(data.len() as u64) <= FILE_SIZE_MAX as u64
-            && (1..=Write::bytes_max(file.block_size)).contains(&data.len())
-            && lock(&file.buffer).bytes > 0;
-        let at = (!append).then_some(offset as i64);
-        is_plain
-            && (self.buffer_write(descriptor, at, flags, data)).now_or_never() == Some(Ok(true))
-    }
-
-    /// Adds bytes to the buffer, as its last step. False if they may exceed the quota.
-    async fn buffer_write(
-        self: &Arc<Self>,
-        descriptor: &Descriptor,
-        at: Option<i64>,
-        flags: WriteFlags,
-        data: &[u8],
-    ) -> Result<bool> {
-        let file = &descriptor.file;
-        while self.dirty_bytes.load(Ordering::SeqCst) + data.len() > DIRTY_BYTES_MAX {
-            self.start_flushing();
-            tokio::time::sleep(DIRTY_POLL).await;
-        }
-        if let Some(node) = lock(&self.nodes).get_mut(&file.number) {
-            node.cached_version = None;
-        }
-        let is_closed =
-            |buffer: &Buffer| buffer.is_foreign() || buffer.is_full(data.len(), file.block_size);
-        let mut was_sent = false;
-        while is_closed(&lock(&file.buffer)) {
-            let portion = if was_sent {
-                Portion::All
-            } else {
-                Portion::WholeBlocks
-            };
-            self.start_storing(file, portion).await;
-            was_sent = true;
-        }
-        // A tail may have kept the buffer from becoming empty, which would have refreshed the quota.
-        if was_sent && lock(&file.buffer).bytes > 0 {
-            self.refresh_quota().await?;
-        }
-        // No program waits for the write-back of a mapping, so an early error would be lost.
-        let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        if !is_mapped && !self.fits_quota(file, at, data.len()).await? {
-            return Ok(false);
-        }
-        // Under the buffer's lock, so that a failure cannot come between the check and the push.
-        let mut buffer = lock(&file.buffer);
-        descriptor.check()?;
-        self.dirty_bytes.fetch_add(data.len(), Ordering::SeqCst);
-        buffer.push_write(at, flags, data);
-        Ok(true)
-    }
-
-    async fn fits_quota(&self, file: &OpenFile, at: Option<i64>, length: usize) -> Result<bool> {
-        if lock(&file.buffer).bytes == 0 {
-            self.refresh_quota().await?;
-        }
-        let growth = lock(&file.buffer).growth_max(at, length, file.block_size);
-        Ok(self.reserve_quota(growth))
     }
 
     /// Starts to store the buffer of each file. A file whose earlier writes wait delays no other.
     pub fn start_flushing(self: &Arc<Self>) {
         for file in self.open_files() {
-            let is_buffered = lock(&file.buffer).bytes > 0;
+            let is_buffered = !lock(&file.buffer).is_empty();
             if is_buffered && file.storing.try_settled().is_some() {
                 let state = self.clone();
                 tokio::spawn(async move { state.flush(&file).await });
@@ -383,7 +315,7 @@ impl State {
     /// Returns when all earlier writes to the file are stored or have failed. False if one failed.
     pub async fn flush(&self, file: &Arc<OpenFile>) -> bool {
         let failures = lock(&file.failures).0;
-        if lock(&file.buffer).bytes > 0 {
+        if !lock(&file.buffer).is_empty() {
             self.start_storing(file, Portion::All).await;
         }
         drop(file.storing.settled().await);

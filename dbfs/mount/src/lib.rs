@@ -1,8 +1,8 @@
 //! Mounts a user's tree through FUSE. docs/reference/files.md states the guarantees.
 //!
 //! This process holds names and attributes under leases (`leased`), so an answer is never stale.
-//! Linux may cache an answer for the rest of its lease (`promises`). Most file content is cached here;
-//! the module `page_cache` explains why.
+//! Linux may cache an answer for the rest of its lease (`promises`). File content is cached here, and
+//! that of files at rest in Linux too (`page_cache`).
 //!
 //! Writes are buffered here, and not in Linux's write-back cache, which would ignore a size that
 //! another mount has changed. A kill -9 loses only the buffers, and the batch of `write_back`.
@@ -15,6 +15,8 @@ mod attributes;
 mod buffer;
 mod cache;
 mod callers;
+mod create;
+mod delegation;
 mod directory;
 mod errno;
 mod file;
@@ -25,6 +27,7 @@ mod listings;
 mod locks;
 mod mountpoint;
 mod names;
+mod neighbours;
 mod observed;
 mod operations;
 mod page_cache;
@@ -34,11 +37,13 @@ mod read;
 mod read_ahead;
 mod reply;
 mod shortcut;
+mod sizes;
 mod stale;
 mod state;
 mod storing;
 mod stream;
 mod unserved;
+mod write;
 mod write_back;
 
 use std::io;
@@ -232,6 +237,7 @@ fn start_tasks(state: &Arc<State>) -> JoinSet<()> {
             flushed.end_idle_claims();
             flushed.promises.sweep();
             flushed.callers.sweep();
+            flushed.delegations.sweep();
             lock(&flushed.listings).sweep();
         }
     });

@@ -1,4 +1,5 @@
-//! flock and fcntl locks. The database holds them, and this module knows which ones a close releases.
+//! flock and fcntl locks. The database or a `delegation` holds them. This module knows which ones a close
+//! releases.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -45,7 +46,7 @@ impl State {
 
     pub async fn test_lock(&self, handle: u64, wanted: Lock) -> Result<Option<Conflict>> {
         let wanted = self.on_mount(&self.descriptor(handle)?.file, wanted)?;
-        self.volume.lock_conflict(&wanted).await.map_err(errno)
+        self.lock_conflict(&wanted).await.map_err(errno)
     }
 
     pub async fn set_lock(
@@ -65,10 +66,9 @@ impl State {
         if wanted.exclusive.is_none() && !holds {
             return Ok(());
         }
-        if self
-            .try_lock(&file, handle, &wanted, Duration::ZERO)
-            .await?
-        {
+        // A request without any wait is patient with a delegation, and would not notice a signal.
+        let first_wait = Duration::from_millis(waits.into());
+        if self.try_lock(&file, handle, &wanted, first_wait).await? {
             return Ok(());
         }
         if wanted.is_flock {
@@ -101,7 +101,7 @@ impl State {
         wanted: &Lock,
         wait: Duration,
     ) -> Result<bool> {
-        let result = self.volume.set_lock(wanted, wait).await;
+        let result = self.apply_lock(wanted, wait).await;
         let mut held = lock(&file.locks);
         let key = (wanted.is_flock, wanted.owner);
         match &result {

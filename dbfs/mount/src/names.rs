@@ -14,7 +14,12 @@ use crate::state::State;
 impl State {
     pub async fn remove(&self, parent: INodeNo, name: &OsStr, as_directory: bool) -> Result<()> {
         let entry = (self.number(parent), &*stored_name(name)?);
-        if !as_directory && self.remove_locally(entry).await.is_some() {
+        let removed = if as_directory {
+            self.remove_directory_locally(entry).await
+        } else {
+            self.remove_locally(entry).await
+        };
+        if removed.is_some() {
             return Ok(());
         }
         let change =

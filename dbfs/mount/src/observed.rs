@@ -4,6 +4,7 @@
 //! inode. So it leaves a mount's reads out of the inputs, and the mount reports them.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use dbfs::posix::ROOT;
@@ -22,12 +23,25 @@ pub enum Use {
 
 /// Clones share the paths.
 #[derive(Clone, Default)]
-pub struct Observed(Arc<Mutex<BTreeMap<String, Use>>>);
+pub struct Observed {
+    paths: Arc<Mutex<BTreeMap<String, Use>>>,
+    has_lapsed_claim: Arc<AtomicBool>,
+}
 
 impl Observed {
     /// Each path with its strongest use. None if there were too many.
     pub fn paths(&self) -> Option<BTreeMap<String, Use>> {
-        Some(lock(&self.0).clone()).filter(|paths| paths.len() <= PATHS_MAX)
+        Some(lock(&self.paths).clone()).filter(|paths| paths.len() <= PATHS_MAX)
+    }
+
+    /// True if a claim has ended before its batch was stored, as it does in a failover. Other clients
+    /// may then have missed files that were closed.
+    pub fn has_lapsed_claim(&self) -> bool {
+        self.has_lapsed_claim.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn note_lapsed_claim(&self) {
+        self.has_lapsed_claim.store(true, Ordering::SeqCst);
     }
 }
 
@@ -48,7 +62,7 @@ impl State {
         let path = name.map_or(own.clone(), |name| {
             format!("{}/{name}", own.trim_end_matches('/'))
         });
-        let mut paths = lock(&observed.0);
+        let mut paths = lock(&observed.paths);
         if paths.len() <= PATHS_MAX && path.starts_with('/') {
             let known = paths.entry(path).or_insert(how);
             *known = how.max(*known);

@@ -7,14 +7,14 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
-use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Volume, fresh_number};
+use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Volume};
 use fuser::asynchronous::{
-    AsyncFilesystem, AttrResponse, EntryResponse, LockResponse, OpenResponse, ReadResponse,
-    RequestContext, Result, SetAttr, StatfsResponse, WriteData,
+    AsyncFilesystem, AttrResponse, EntryResponse, LockResponse, OpenResponse, RequestContext,
+    Result, StatfsResponse,
 };
 use fuser::{
     Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, LockType, Mode,
-    OpenFlags, Owner, SecurityContext, WriteFlags, XattrFlags,
+    OpenFlags, Owner, SecurityContext, XattrFlags,
 };
 
 use crate::acl;
@@ -22,7 +22,7 @@ use crate::attributes::xattr_name;
 use crate::callers::acting;
 use crate::killable::killable;
 use crate::leased::{Outcome, Touched};
-use crate::reply::{statfs, stored_name, type_bits};
+use crate::reply::{statfs, stored_name};
 use crate::state::State;
 use crate::unserved::LateState;
 
@@ -44,25 +44,9 @@ impl AsyncFilesystem for Operations {
         ino: INodeNo,
         _: Option<FileHandle>,
     ) -> Result<AttrResponse> {
-        killable(context, self.0.attributes(self.0.number(ino))).await
-    }
-
-    async fn setattr(
-        &self,
-        context: &RequestContext,
-        ino: INodeNo,
-        set: SetAttr,
-        handle: Option<FileHandle>,
-        _: bool,
-    ) -> Result<AttrResponse> {
-        self.serve(context, async {
-            if let Some(handle) = handle.filter(|_| set.size.is_some()) {
-                let descriptor = self.0.descriptor(handle.0)?;
-                self.0.check_writable(&descriptor.file).await?;
-            }
-            self.0.set_attributes(self.0.number(ino), set).await
-        })
-        .await
+        let inode = killable(context, self.0.attributes(self.0.number(ino))).await?;
+        let attributes = self.0.file_attributes(&inode);
+        Ok(AttrResponse::new(self.0.time_to_live(&inode), attributes))
     }
 
     async fn readlink(&self, context: &RequestContext, ino: INodeNo) -> Result<PathBuf> {
@@ -97,26 +81,9 @@ impl AsyncFilesystem for Operations {
         self.serve(context, async {
             let new = NewInode {
                 device,
-                ..new_inode(&self.0, kind, mode, owner)
+                ..self.0.new_inode(kind, mode, owner)
             };
-            Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
-        })
-        .await
-    }
-
-    async fn mkdir(
-        &self,
-        context: &RequestContext,
-        parent: INodeNo,
-        name: &OsStr,
-        mode: Mode,
-        umask: Mode,
-        owner: Owner,
-        _: &[SecurityContext<'_>],
-    ) -> Result<EntryResponse> {
-        self.serve(context, async {
-            let new = new_inode(&self.0, FileType::Directory, mode, owner);
-            Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
+            Ok(self.0.entry(&self.0.make(parent, name, new, umask).await?))
         })
         .await
     }
@@ -133,42 +100,13 @@ impl AsyncFilesystem for Operations {
         self.serve(context, async {
             let new = NewInode {
                 data: target.as_os_str().as_bytes(),
-                ..new_inode(
-                    &self.0,
-                    FileType::Symlink,
-                    Mode::from_bits_truncate(0o777),
-                    owner,
-                )
+                ..self
+                    .0
+                    .new_inode(FileType::Symlink, Mode::from_bits_truncate(0o777), owner)
             };
             Ok(self
                 .0
-                .entry(&self.make(parent, name, new, Mode::empty()).await?))
-        })
-        .await
-    }
-
-    async fn create(
-        &self,
-        context: &RequestContext,
-        parent: INodeNo,
-        name: &OsStr,
-        mode: Mode,
-        umask: Mode,
-        flags: OpenFlags,
-        _: bool,
-        owner: Owner,
-        _: &[SecurityContext<'_>],
-    ) -> Result<(EntryResponse, OpenResponse)> {
-        self.serve(context, async {
-            let new = new_inode(&self.0, FileType::RegularFile, mode, owner);
-            let held = self.0.hold(new.number);
-            let inode = match self.make(parent, name, new, umask).await {
-                // Another mount was first. ESTALE makes Linux look the name up again and open that file.
-                Err(Errno::EEXIST) if flags.0 & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
-                made => made?,
-            };
-            let entry = self.0.entry(&inode);
-            Ok((entry, opened(self.0.open(&inode, held, flags.0))))
+                .entry(&self.0.make(parent, name, new, Mode::empty()).await?))
         })
         .await
     }
@@ -185,7 +123,7 @@ impl AsyncFilesystem for Operations {
         _: &[SecurityContext<'_>],
     ) -> Result<(EntryResponse, OpenResponse)> {
         self.serve(context, async {
-            let mut new = new_inode(&self.0, FileType::RegularFile, mode, owner);
+            let mut new = self.0.new_inode(FileType::RegularFile, mode, owner);
             let directory = self.0.stored(self.0.number(parent)).await?;
             if directory.mode & libc::S_ISGID != 0 {
                 new.gid = directory.gid;
@@ -225,7 +163,7 @@ impl AsyncFilesystem for Operations {
             self.0
                 .changing_entries(touched, change, |()| Outcome::Unknown)
                 .await?;
-            Ok(self.0.entry(&self.0.current(self.0.number(ino)).await?))
+            Ok(self.0.entry(&self.0.reported(self.0.number(ino)).await?))
         })
         .await
     }
@@ -256,67 +194,6 @@ impl AsyncFilesystem for Operations {
         _: bool,
     ) -> Result<()> {
         self.0.release(handle.0).await
-    }
-
-    async fn read(
-        &self,
-        context: &RequestContext,
-        _: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        size: u32,
-        _: OpenFlags,
-        _: Option<LockOwner>,
-    ) -> Result<ReadResponse> {
-        let descriptor = self.0.descriptor(handle.0)?;
-        let data = killable(context, self.0.read(&descriptor, offset, size));
-        acting(self.0.user_of(&descriptor, context.pid()), data)
-            .await
-            .map(ReadResponse::new)
-    }
-
-    async fn write(
-        &self,
-        context: &RequestContext,
-        _: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        data: WriteData,
-        write_flags: WriteFlags,
-        flags: OpenFlags,
-        _: Option<LockOwner>,
-    ) -> Result<u32> {
-        let descriptor = self.0.descriptor(handle.0)?;
-        let append = appends(write_flags, flags);
-        let write = self
-            .0
-            .write(&descriptor, (offset, append), write_flags, &data);
-        acting(self.0.user_of(&descriptor, context.pid()), write).await?;
-        if flags.0 & libc::O_DSYNC != 0 {
-            self.0.sync(&descriptor, true).await?;
-        }
-        Ok(data.len() as u32)
-    }
-
-    async fn flush(
-        &self,
-        context: &RequestContext,
-        _: INodeNo,
-        handle: FileHandle,
-        owner: LockOwner,
-    ) -> Result<()> {
-        let descriptor = self.0.descriptor(handle.0)?;
-        let state = self.0.clone();
-        // The task goes on if the caller is killed, so that its locks outlast its writes.
-        let closed = tokio::spawn(async move {
-            let synced = state.sync(&descriptor, false).await;
-            synced.and(
-                state
-                    .unlock(&descriptor.file, (false, owner.0 as i64))
-                    .await,
-            )
-        });
-        killable(context, async { closed.await.map_err(|_| Errno::EIO)? }).await
     }
 
     async fn fsync(
@@ -488,7 +365,11 @@ impl AsyncFilesystem for Operations {
                 }
                 Ok(())
             };
-            self.0.changing(inode, change).await
+            self.0.changing(inode, change).await?;
+            if !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) {
+                self.0.sizes.note_extension(self.0.ino(inode), stop);
+            }
+            Ok(())
         })
         .await
     }
@@ -502,33 +383,6 @@ impl Operations {
         request: F,
     ) -> impl Future<Output = F::Output> {
         acting(self.0.callers.of(context.pid()), request)
-    }
-
-    /// Creates an inode and returns it as stored.
-    async fn make(
-        &self,
-        parent: INodeNo,
-        name: &OsStr,
-        new: NewInode<'_>,
-        umask: Mode,
-    ) -> Result<Inode> {
-        let entry = (self.0.number(parent), Some(&*stored_name(name)?));
-        self.0.create_in(entry, new, umask.bits().into()).await
-    }
-}
-
-/// The pages of a mapping go to their offsets, whatever the descriptor's flags are.
-pub(crate) fn appends(write_flags: WriteFlags, flags: OpenFlags) -> bool {
-    flags.0 & libc::O_APPEND != 0 && !write_flags.contains(WriteFlags::FUSE_WRITE_CACHE)
-}
-
-fn new_inode(state: &State, kind: FileType, mode: Mode, owner: Owner) -> NewInode<'static> {
-    NewInode {
-        number: fresh_number(),
-        mode: type_bits(kind) | u32::from(mode.bits()),
-        uid: state.owner.is_none().then_some(owner.uid),
-        gid: state.owner.is_none().then_some(owner.gid),
-        ..NewInode::default()
     }
 }
 

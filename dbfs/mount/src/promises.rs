@@ -22,6 +22,7 @@ use tokio::task::spawn_blocking;
 
 use crate::lock;
 use crate::page_cache::APPLY;
+use crate::sizes::Sizes;
 
 /// A directory is at rest if no entry has come or gone for this time.
 pub(crate) const REST: Duration = Duration::from_secs(1);
@@ -30,6 +31,8 @@ const POLL: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
 pub(crate) struct Promises {
+    /// It is told of each notification about attributes.
+    pub sizes: Sizes,
     pub notifier: OnceLock<Notifier>,
     /// Before Linux 6.2, expiring a name would unmount whatever is mounted on it.
     pub can_expire: AtomicBool,
@@ -195,6 +198,7 @@ impl Promises {
     /// Makes Linux ask again for an inode's attributes and access control lists.
     pub fn expire_attributes(&self, ino: INodeNo) {
         if let Some(notifier) = self.notifier.get() {
+            self.sizes.note_notification(ino);
             // A negative offset spares the pages. It fails if Linux has forgotten the inode.
             let _ = notifier.inval_inode(ino, -1, 0);
         }

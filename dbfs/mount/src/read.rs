@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use dbfs::posix::Inode;
+use fuser::Errno;
 use fuser::asynchronous::Result;
 
 use crate::cache::Cache;
@@ -21,7 +22,7 @@ use crate::read_ahead::gather;
 use crate::state::State;
 
 /// The unit of the cache.
-const SEGMENT: i64 = 64 << 10;
+pub(crate) const SEGMENT: i64 = 64 << 10;
 const CACHE_BYTES_MAX: usize = 64 << 20;
 const CACHE_AGE_MAX: Duration = Duration::from_secs(30);
 
@@ -73,33 +74,51 @@ impl Contents {
         Some(cut(&segments, (start, stop)))
     }
 
+    /// True if the first segment of a file that is not empty is cached.
+    pub fn has_start_of(&self, file: &Inode) -> bool {
+        self.cached(file, (0, 1)).is_some()
+    }
+
+    /// True if a lease shows that the file still has this row.
+    pub fn is_current(&self, file: &Inode) -> bool {
+        let mut known = lock(&self.known);
+        known
+            .covered(file.number)
+            .is_some_and(|(now, ..)| now == file)
+    }
+
+    /// Caches the segments of `data`, of which the first has the index `first`.
+    pub fn keep(&self, file: &Inode, first: i64, data: &Bytes) {
+        let fetched = Instant::now();
+        let mut cache = lock(&self.cache);
+        for (index, segment) in (first..).zip(data.chunks(SEGMENT as usize)) {
+            // A slice would retain all of `data`.
+            let data = if segment.len() == data.len() {
+                data.clone()
+            } else {
+                Bytes::copy_from_slice(segment)
+            };
+            cache.insert(key(file, index), Segment { data, fetched });
+        }
+    }
+
     /// Reads the bytes from `start` up to `stop`, or to the end of the file. Also returns whether
     /// they belong to the version of `file`, and not to a later one.
     pub async fn fetch(&self, file: &Inode, (start, stop): (i64, i64)) -> Result<(Bytes, bool)> {
         let (first, last) = (start / SEGMENT, (stop - 1) / SEGMENT);
         let length = ((last + 1 - first) * SEGMENT) as usize;
-        let is_current = || {
-            lock(&self.known)
-                .covered(file.number)
-                .is_some_and(|(now, ..)| now == file)
-        };
         let place = (first * SEGMENT, length);
         let content = self
             .callers
             .volume()
-            .read_cached_version(file, place, is_current)
+            .read_cached_version(file, place, || self.is_current(file))
             .await;
         let content = content.map_err(errno)?;
         let data = Bytes::from(content.data);
         // A pass over a file that does not fit would only push everything else out.
         let is_useful = last - first < 2 || file.size <= CACHE_BYTES_MAX as i64 / 2;
         if content.is_unchanged && is_useful {
-            let mut cache = lock(&self.cache);
-            for (index, segment) in (first..).zip(data.chunks(SEGMENT as usize)) {
-                // A slice would retain all of `data`.
-                let (data, fetched) = (Bytes::copy_from_slice(segment), Instant::now());
-                cache.insert(key(file, index), Segment { data, fetched });
-            }
+            self.keep(file, first, &data);
         }
         let wanted = cut(&[(first * SEGMENT, data)], (start, stop));
         Ok((wanted, content.is_unchanged))
@@ -135,37 +154,27 @@ fn range(file: &Inode, offset: u64, size: u32) -> (i64, i64) {
 }
 
 impl State {
-    pub async fn read(&self, descriptor: &Descriptor, offset: u64, size: u32) -> Result<Bytes> {
-        if descriptor.is_direct {
-            return self.read_stored(descriptor, offset, size).await;
-        }
-        let turn = descriptor.file.shrinking.read(offset as i64);
-        let mut data = self.read_stored(descriptor, offset, size).await?;
-        if data.len() < size as usize {
-            if turn.wait(data.is_empty()).await {
-                data = self.read_stored(descriptor, offset, size).await?;
+    /// `is_for_pages`: Linux fills its page cache. See `sizes`.
+    pub async fn read(
+        &self,
+        descriptor: &Descriptor,
+        offset: u64,
+        size: u32,
+        is_for_pages: bool,
+    ) -> Result<Bytes> {
+        let asked = Instant::now();
+        let ino = self.ino(descriptor.file.number);
+        // The first attempt may only have overlapped a write that extends the file.
+        for _ in 0..2 {
+            let data = self.read_stored(descriptor, offset, size).await?;
+            let end = offset as i64 + data.len() as i64;
+            let is_padded = is_for_pages && data.len() < size as usize;
+            if !is_padded || self.sizes.admit_short_read(ino, end, asked) {
+                return Ok(data);
             }
-            turn.end_after_reply();
         }
-        Ok(data)
-    }
-
-    /// True if a job may read the file from Linux's page cache, without any request.
-    pub fn hides_reads(&self, file: &Inode, flags: i32) -> bool {
-        let reads = flags & libc::O_ACCMODE != libc::O_WRONLY && file.size > 0;
-        reads
-            && callers::current().is_some()
-            && !self.page_cache.is_bypassed(file, flags)
-            && self.contents.cached(file, (0, 1)).is_none()
-    }
-
-    /// The row for an open. If that [hides reads](Self::hides_reads), it counts as one itself.
-    pub async fn stored_for_open(&self, number: i64, flags: i32) -> Result<Inode> {
-        let file = self.stored(number).await?;
-        if self.hides_reads(&file, flags) && self.read_locally(number, (0, 1)).await.is_none() {
-            self.contents.fetch(&file, (0, 1)).await?;
-        }
-        Ok(file)
+        self.sizes.make_way(ino).await;
+        Err(Errno::EINTR)
     }
 
     async fn read_stored(&self, descriptor: &Descriptor, offset: u64, size: u32) -> Result<Bytes> {
@@ -176,43 +185,42 @@ impl State {
         }
         let file = self.stored(descriptor.file.number).await?;
         descriptor.file.check_fresh()?;
-        if let Some(data) = self.read_cached(descriptor, &file, offset, size) {
-            return Ok(data);
-        }
         let range = range(&file, offset, size);
+        if range.0 == range.1 {
+            return Ok(Bytes::new());
+        }
+        let cached = self.contents.cached(&file, range);
         let source = (&self.contents, &self.read_ahead_budget);
-        let chunks = lock(&descriptor.read_ahead).plan(source, &file, range);
-        if let Some(chunks) = chunks
+        let chunks = lock(&descriptor.read_ahead).plan(source, &file, range, cached.is_some());
+        if let Some(data) = cached {
+            return Ok(data);
+        } else if let Some(chunks) = chunks
             && let Some(data) = gather(chunks, range).await
         {
             return Ok(data);
-        }
-        if let Some(data) = self.contents.cached(&file, range) {
-            return Ok(data);
+        } else if let Some(whole) = self.fetch_with_neighbours(&file).await {
+            return Ok(cut(&[(0, whole)], range));
         }
         // The file may have grown, and a short read would mean its end.
         let whole = (range.0, range.0 + i64::from(size));
         Ok(self.contents.fetch(&file, whole).await?.0)
     }
 
-    /// The result of a read of `file` if it needs neither the database nor more read-ahead.
-    pub fn read_cached(
-        &self,
-        descriptor: &Descriptor,
-        file: &Inode,
-        offset: u64,
-        size: u32,
-    ) -> Option<Bytes> {
-        let range = range(file, offset, size);
-        if range.0 == range.1 {
-            return Some(Bytes::new());
+    /// True if a job may read the file from Linux's page cache, without any request.
+    pub fn hides_reads(&self, file: &Inode, flags: i32) -> bool {
+        let reads = flags & libc::O_ACCMODE != libc::O_WRONLY && file.size > 0;
+        reads
+            && callers::current().is_some()
+            && !self.bypasses_page_cache(file, flags)
+            && !self.contents.has_start_of(file)
+    }
+
+    /// The row for an open. If that [hides reads](Self::hides_reads), it counts as one itself.
+    pub async fn stored_for_open(&self, number: i64, flags: i32) -> Result<Inode> {
+        let file = self.stored(number).await?;
+        if self.hides_reads(&file, flags) && self.read_locally(number, (0, 1)).await.is_none() {
+            self.contents.fetch(&file, (0, 1)).await?;
         }
-        let mut read_ahead = lock(&descriptor.read_ahead);
-        if read_ahead.is_due(file, range) {
-            return None;
-        }
-        let data = self.contents.cached(file, range)?;
-        read_ahead.note(file, range);
-        Some(data)
+        Ok(file)
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct ReadAhead {
 
 impl ReadAhead {
     /// Notes a read. Returns true if it continues a sequence.
-    pub fn note(&mut self, file: &Inode, (start, stop): (i64, i64)) -> bool {
+    fn note(&mut self, file: &Inode, (start, stop): (i64, i64)) -> bool {
         if std::mem::replace(&mut self.version, file.version) != file.version {
             self.chunks.clear();
             self.run = (0, 0);
@@ -50,21 +50,17 @@ impl ReadAhead {
         start > began && stop - began > RUN_BYTES_MIN
     }
 
-    /// True if fetching has begun, and a read of this range would start another chunk.
-    pub fn is_due(&self, file: &Inode, (start, stop): (i64, i64)) -> bool {
-        let farthest = farthest(file, stop);
-        self.run.1 == start && !self.chunks.is_empty() && !self.chunks.contains_key(&farthest)
-    }
-
-    /// Notes a read, and starts fetching if it continues a sequence. Returns the chunks that cover
-    /// the read with their offsets, or `None` if one is missing.
+    /// Notes a read, and starts fetching if it continues a sequence. A read that `is_cached` only
+    /// keeps that going. Returns the chunks that cover the read with their offsets, or `None` if one
+    /// is missing.
     pub fn plan(
         &mut self,
         (contents, budget): (&Contents, &Arc<Semaphore>),
         file: &Inode,
         (start, stop): (i64, i64),
+        is_cached: bool,
     ) -> Option<Vec<(i64, Chunk)>> {
-        if self.note(file, (start, stop)) {
+        if self.note(file, (start, stop)) && !(is_cached && self.chunks.is_empty()) {
             for index in start / CHUNK..=farthest(file, stop) {
                 if !self.chunks.contains_key(&index)
                     && let Ok(permit) = budget.clone().try_acquire_owned()

@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
 use dbfs::posix::{Inode, Space, name};
-use fuser::asynchronous::{AttrResponse, EntryResponse, Result, StatfsResponse};
+use fuser::asynchronous::{EntryResponse, Result, StatfsResponse};
 use fuser::{Errno, FileAttr, FileType, Generation, INodeNo};
 
 use crate::leased::Name;
@@ -86,8 +86,9 @@ impl State {
         }
         // A buffered write changes the attributes, and no lease covers the buffer.
         let is_dirty = (self.open_file(inode.number)).is_some_and(|file| file.is_dirty());
+        let is_changing = is_dirty || !self.sizes.may_promise(self.ino(inode.number));
         // The change of another name would change them too.
-        if is_dirty || (inode.links > 1 && !inode.is_directory()) {
+        if is_changing || (inode.links > 1 && !inode.is_directory()) {
             return Duration::ZERO;
         }
         let mut known = lock(&self.known);
@@ -166,12 +167,13 @@ impl State {
         // The row may lack writes that were buffered when it was read.
         self.remember(&stored);
         let _reference = Reference(self, stored.number);
-        let current = self.current(stored.number).await?;
+        let current = self.reported(stored.number).await?;
         Ok(self.entry_for(&current, self.times_to_live(&current, directory, &name)))
     }
 
-    pub async fn attributes(&self, number: i64) -> Result<AttrResponse> {
-        let inode = match self.current(number).await {
+    /// The attributes for a reply.
+    pub async fn attributes(&self, number: i64) -> Result<Inode> {
+        let inode = match self.reported(number).await {
             // An O_PATH descriptor refers to a deleted file without having opened it.
             Err(Errno::ESTALE) if self.open_file(number).is_none() && !self.volume.is_past() => {
                 let last = self.last_seen(number).ok_or(Errno::ESTALE)?;
@@ -180,10 +182,7 @@ impl State {
             inode => inode?,
         };
         self.drop_outdated_listing(number).await;
-        Ok(AttrResponse::new(
-            self.time_to_live(&inode),
-            self.file_attributes(&inode),
-        ))
+        Ok(inode)
     }
 
     pub fn file_attributes(&self, inode: &Inode) -> FileAttr {

@@ -1,7 +1,7 @@
-//! Answers the most frequent requests on the thread that reads them, if the lease cache can.
+//! Serves the most frequent requests on the thread that reads them.
 //!
-//! Linux sends a lookup and a getattr for each part of a path that it has not cached, and three requests
-//! to open and close a file. Handing one to the Tokio runtime costs more than answering it. All other
+//! Handing a request to the Tokio runtime costs more than answering it from memory. So lookups and opens
+//! are answered here if the lease cache can, and reads and changes begin here (`here_first`). All other
 //! requests go to [`Operations`].
 
 use std::ffi::OsStr;
@@ -9,19 +9,20 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use dbfs::posix::{Inode, ROOT};
 use fuser::asynchronous::AsyncAdapter;
 use fuser::*;
 
 use crate::attributes::xattr_name;
+use crate::buffer::WriteRequest;
 use crate::callers::{acting, acting_now};
 use crate::file::Descriptor;
 use crate::here_first;
 use crate::killable::killable_for;
 use crate::lock;
-use crate::operations::{Operations, appends};
+use crate::operations::Operations;
 use crate::reply::stored_name;
 use crate::unserved::LateState;
 
@@ -43,6 +44,12 @@ impl Shortcut {
         }
     }
 
+    /// Begins a request here, for the job of its caller.
+    fn begin(&self, request: &Request, serve: impl Future<Output = ()> + Send + 'static) {
+        let caller = self.state.callers.of(request.pid());
+        here_first::run(&self.runtime, acting(caller, serve));
+    }
+
     /// Begins a change of names here. With `--write-back`, it usually ends here too.
     fn change_names(
         &self,
@@ -50,9 +57,8 @@ impl Shortcut {
         reply: ReplyEmpty,
         change: impl Future<Output = Result<(), Errno>> + Send + 'static,
     ) {
-        let caller = self.state.callers.of(request.pid());
-        here_first::run(&self.runtime, async move {
-            match acting(caller, change).await {
+        self.begin(request, async move {
+            match change.await {
                 Ok(()) => reply.ok(),
                 Err(error) => reply.error(error),
             }
@@ -83,7 +89,7 @@ impl Shortcut {
         {
             let mut known = lock(&self.state.known);
             let row = known.row(number);
-            if row.is_some() || known.batch.involves(number) {
+            if row.is_some() || known.is_unstored(number) {
                 return row;
             }
         }
@@ -95,15 +101,20 @@ impl Shortcut {
         found.filter(|inode| inode.number == number)
     }
 
-    /// As `State::current`. `read` finds the stored inode.
+    /// As `State::reported`. `read` finds the stored inode.
     fn current(&self, number: i64, read: impl Fn() -> Option<Inode>) -> Option<Inode> {
         let Some(file) = self.state.open_file(number) else {
-            return read();
+            // A stale file may still have readers.
+            return read().filter(|_| !self.state.sizes.has_readers(self.state.ino(number)));
         };
         let _settled = file.storing.try_settled()?;
         let mut inode = read()?;
         lock(&file.buffer).apply_to(&mut inode);
-        Some(inode)
+        let delay = self
+            .state
+            .sizes
+            .admit(self.state.ino(number), inode.size, Instant::now());
+        delay.is_none().then_some(inode)
     }
 
     /// As `State::child`.
@@ -129,19 +140,6 @@ impl Shortcut {
         let inode = self.current(stored.number, again)?;
         self.state.remember(&stored);
         Some(Some(inode))
-    }
-
-    /// As `State::read`.
-    fn content(&self, thread: u32, handle: u64, offset: u64, size: u32) -> Option<Bytes> {
-        let descriptor = self.state.descriptor(handle).ok()?;
-        if !descriptor.is_direct || descriptor.file.is_dirty() {
-            return None;
-        }
-        let file = self.stored(descriptor.file.number);
-        let file = file.filter(|row| descriptor.file.admits(row))?;
-        acting_now(self.state.user_of(&descriptor, thread), || {
-            self.state.read_cached(&descriptor, &file, offset, size)
-        })
     }
 
     /// True if an inode is known to have no file capability.
@@ -276,23 +274,119 @@ impl Filesystem for Shortcut {
         }
     }
 
-    fn read(
+    fn setattr(
         &self,
         request: &Request,
         ino: INodeNo,
+        set: SetAttr,
+        handle: Option<FileHandle>,
+        _: bool,
+        reply: ReplyAttr,
+    ) {
+        let state = self.state.clone();
+        let thread = request.pid();
+        let handle = handle.map(|handle| handle.0);
+        self.begin(request, async move {
+            match state
+                .set_attributes(state.number(ino), set, handle, thread)
+                .await
+            {
+                Ok(inode) => {
+                    reply.attr(&state.time_to_live(&inode), &state.file_attributes(&inode))
+                }
+                Err(error) => reply.error(error),
+            }
+        });
+    }
+
+    fn mkdir(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        umask: Mode,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let state = self.state.clone();
+        let name = name.to_owned();
+        let new = state.new_inode(FileType::Directory, mode, owner);
+        self.begin(request, async move {
+            let inode = match state.make(parent, &name, new, umask).await {
+                Ok(inode) => inode,
+                Err(error) => return reply.error(error),
+            };
+            state.remember(&inode);
+            let ttl = state.time_to_live(&inode);
+            let attributes = state.file_attributes(&inode);
+            reply.entry_with_ttls(&ttl, &Duration::ZERO, &attributes, Generation(0));
+        });
+    }
+
+    fn create(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
+        _: bool,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyCreate,
+    ) {
+        let state = self.state.clone();
+        let name = name.to_owned();
+        let new = state.new_inode(FileType::RegularFile, mode, owner);
+        self.begin(request, async move {
+            match state
+                .make_and_open(parent, &name, new, umask, flags.0)
+                .await
+            {
+                Ok((inode, (handle, flags))) => reply.created_with_ttls(
+                    &state.time_to_live(&inode),
+                    &Duration::ZERO,
+                    &state.file_attributes(&inode),
+                    Generation(0),
+                    FileHandle(handle),
+                    flags,
+                ),
+                Err(error) => reply.error(error),
+            }
+        });
+    }
+
+    fn read(
+        &self,
+        request: &Request,
+        _: INodeNo,
         handle: FileHandle,
         offset: u64,
         size: u32,
-        flags: OpenFlags,
+        _: OpenFlags,
         owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        match self.content(request.pid(), handle.0, offset, size) {
-            Some(data) => reply.data(&data),
-            None => self
-                .rest
-                .read(request, ino, handle, offset, size, flags, owner, reply),
-        }
+        let state = self.state.clone();
+        let descriptor = match state.descriptor(handle.0) {
+            Ok(descriptor) => descriptor,
+            Err(error) => return reply.error(error),
+        };
+        let thread = request.pid();
+        let user = state.user_of(&descriptor, thread);
+        // Only a direct read names its owner.
+        let is_for_pages = owner.is_none();
+        let read = async move {
+            let data = state.read(&descriptor, offset, size, is_for_pages);
+            match killable_for(thread, data).await {
+                Ok(data) => reply.data(&data),
+                Err(error) => reply.error(error),
+            }
+        };
+        here_first::run(&self.runtime, acting(user, read));
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -329,37 +423,52 @@ impl Filesystem for Shortcut {
     fn write(
         &self,
         request: &Request,
-        ino: INodeNo,
+        _: INodeNo,
         handle: FileHandle,
         offset: u64,
         data: &[u8],
         write_flags: WriteFlags,
         flags: OpenFlags,
-        owner: Option<LockOwner>,
+        _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let state = &self.state;
-        let is_buffered = |descriptor: Arc<Descriptor>| {
-            let _entered = self.runtime.enter();
-            let place = (offset, appends(write_flags, flags));
-            acting_now(state.user_of(&descriptor, request.pid()), || {
-                state.write_now(&descriptor, place, write_flags, data)
-            })
+        let state = self.state.clone();
+        let descriptor = match state.descriptor(handle.0) {
+            Ok(descriptor) => descriptor,
+            Err(error) => return reply.error(error),
         };
-        if flags.0 & libc::O_DSYNC == 0 && state.descriptor(handle.0).is_ok_and(is_buffered) {
+        // The pages of a mapping go to their offsets, whatever the descriptor's flags are.
+        let appends =
+            flags.0 & libc::O_APPEND != 0 && !write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let write = WriteRequest {
+            offset: (!appends).then_some(offset as i64),
+            end: offset.saturating_add(data.len() as u64),
+            data: &[],
+            flags: write_flags,
+            thread: request.pid(),
+        };
+        let user = state.user_of(&descriptor, write.thread);
+        let syncs = flags.0 & libc::O_DSYNC != 0;
+        let _entered = self.runtime.enter();
+        let at_once = || state.write_now(&descriptor, WriteRequest { data, ..write });
+        if !syncs && acting_now(user, at_once) {
             return reply.written(data.len() as u32);
         }
-        self.rest.write(
-            request,
-            ino,
-            handle,
-            offset,
-            data,
-            write_flags,
-            flags,
-            owner,
-            reply,
-        );
+        let data = data.to_vec();
+        here_first::run(&self.runtime, async move {
+            let write = WriteRequest {
+                data: &data,
+                ..write
+            };
+            let mut written = acting(user, state.write(&descriptor, write)).await;
+            if syncs && written.is_ok() {
+                written = state.sync(&descriptor, true).await;
+            }
+            match written {
+                Ok(()) => reply.written(data.len() as u32),
+                Err(error) => reply.error(error),
+            }
+        });
     }
 
     fn open(
@@ -394,7 +503,7 @@ impl Filesystem for Shortcut {
     fn flush(
         &self,
         request: &Request,
-        ino: INodeNo,
+        _: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
         reply: ReplyEmpty,
@@ -408,7 +517,19 @@ impl Filesystem for Shortcut {
         {
             Some(Ok(())) => reply.ok(),
             Some(Err(error)) => reply.error(error),
-            None => self.rest.flush(request, ino, handle, owner, reply),
+            None => {
+                let state = self.state.clone();
+                let thread = request.pid();
+                here_first::run(&self.runtime, async move {
+                    match state
+                        .close_descriptor(handle.0, owner.0 as i64, thread)
+                        .await
+                    {
+                        Ok(()) => reply.ok(),
+                        Err(error) => reply.error(error),
+                    }
+                });
+            }
         }
     }
 
@@ -427,7 +548,7 @@ impl Filesystem for Shortcut {
                 .rest
                 .release(request, ino, handle, flags, owner, flush, reply);
         };
-        self.state.remove_descriptor(handle.0, &descriptor.file);
+        self.state.remove_descriptor(handle.0, &descriptor);
         reply.ok();
     }
 
@@ -449,16 +570,11 @@ impl Filesystem for Shortcut {
     }
 
     pass_on! {
-        setattr(ino: INodeNo, changes: SetAttr, handle: Option<FileHandle>, kill: bool, reply: ReplyAttr);
         readlink(ino: INodeNo, reply: ReplyData);
         mknod(parent: INodeNo, name: &OsStr, kind: FileType, mode: Mode, umask: Mode, device: u32,
             owner: Owner, labels: &[SecurityContext<'_>], reply: ReplyEntry);
-        mkdir(parent: INodeNo, name: &OsStr, mode: Mode, umask: Mode, owner: Owner,
-            labels: &[SecurityContext<'_>], reply: ReplyEntry);
         symlink(parent: INodeNo, name: &OsStr, target: &Path, owner: Owner,
             labels: &[SecurityContext<'_>], reply: ReplyEntry);
-        create(parent: INodeNo, name: &OsStr, mode: Mode, umask: Mode, flags: OpenFlags, kill: bool,
-            owner: Owner, labels: &[SecurityContext<'_>], reply: ReplyCreate);
         tmpfile(parent: INodeNo, mode: Mode, umask: Mode, flags: OpenFlags, kill: bool, owner: Owner,
             labels: &[SecurityContext<'_>], reply: ReplyCreate);
         link(ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry);

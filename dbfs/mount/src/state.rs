@@ -13,6 +13,7 @@ use tokio::sync::{Notify, Semaphore};
 
 use crate::cache::Cache;
 use crate::callers::Callers;
+use crate::delegation::Delegations;
 use crate::directory::POSITION_BYTES_MAX;
 use crate::errno::errno;
 use crate::file::{Descriptor, OpenFile};
@@ -21,6 +22,7 @@ use crate::listings::Listings;
 use crate::page_cache::PageCache;
 use crate::promises::Promises;
 use crate::read::Contents;
+use crate::sizes::Sizes;
 use crate::write_back::WriteBack;
 use crate::{lock, read_ahead};
 
@@ -56,6 +58,8 @@ pub(crate) struct State {
     pub positions: Mutex<Cache<u64, String>>,
     pub contents: Contents,
     pub page_cache: PageCache,
+    pub sizes: Sizes,
+    pub delegations: Delegations,
     /// An estimate of the bytes that the quota leaves for new writes. `None` without a quota.
     pub quota_left: Mutex<Option<i64>>,
     /// Bytes that are buffered or on their way to the database.
@@ -97,13 +101,18 @@ impl State {
         let known = Arc::<Mutex<Known>>::default();
         // The mount of a sandbox has an owner, and its login names its only job.
         let callers = Arc::new(Callers::new(volume.clone(), options.owner.is_none()));
+        let promises = Arc::<Promises>::default();
+        // The merge of a branch would not wait for a batch. That of a task follows its mount's end.
+        let writes_back = options.write_back && (!records_reads || options.observes);
         let state = Arc::new_cyclic(|shared| Self {
             shared: shared.clone(),
             top: top.number,
-            promises: Arc::default(),
+            sizes: promises.sizes.clone(),
+            promises,
+            delegations: Delegations::default(),
             contents: Contents::new(callers.clone(), known.clone()),
             callers,
-            write_back: (options.write_back && session.is_some()).then(WriteBack::default),
+            write_back: (writes_back && session.is_some()).then(WriteBack::default),
             records_reads,
             owner: options.owner,
             observed: options.observes.then(Default::default),

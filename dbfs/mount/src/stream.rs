@@ -18,9 +18,9 @@ use tokio::sync::oneshot;
 use crate::buffer::Buffer;
 use crate::callers::acting;
 use crate::file::OpenFile;
-use crate::lock;
 use crate::state::State;
 use crate::storing::Run;
+use crate::{here_first, lock};
 
 /// The most buffers of one file that are on their way.
 pub(crate) const BUFFERS_MAX: usize = 4;
@@ -132,7 +132,8 @@ impl State {
             return;
         };
         let file = Arc::clone(file);
-        tokio::spawn(async move {
+        let is_short = sent.buffer.bytes < DIRECT_BYTES_MIN;
+        let store = async move {
             let stored = acting(sent.buffer.writer, state.store_sent(&file, &mut sent)).await;
             if let Err(error) = stored {
                 lock(&file.stream).tail = None;
@@ -146,7 +147,13 @@ impl State {
                 .fetch_sub(sent.buffer.bytes, Ordering::SeqCst);
             let _ = report.send(stored == Ok(true));
             drop((room, run));
-        });
+        };
+        // A long buffer is encoded beside the thread that takes the next writes.
+        if is_short {
+            here_first::run(&tokio::runtime::Handle::current(), store);
+        } else {
+            tokio::spawn(store);
+        }
     }
 
     /// False if the buffer was dropped, because its predecessor has failed.
@@ -264,7 +271,7 @@ fn take_buffer(
         };
         std::mem::replace(&mut *buffer, rest)
     };
-    if buffer.bytes == 0 {
+    if buffer.is_empty() {
         return None;
     }
     let (report, result) = oneshot::channel();

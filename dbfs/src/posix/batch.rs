@@ -1,6 +1,6 @@
 //! New inodes and changes of names that a client has made in its own memory, and stores together.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use dbos_client::{Params, Result, field};
 
@@ -16,7 +16,7 @@ pub struct Unstored {
     pub data: Vec<u8>,
 }
 
-/// A rename or an unlink of a stored file that has one name.
+/// A rename or an unlink of a stored file that has one name, or the removal of a stored directory.
 #[derive(Clone, Debug)]
 pub struct NameChange {
     /// The file before the change.
@@ -33,16 +33,7 @@ impl Unstored {
     /// As [`Volume::set_attributes`], at the time `now`.
     pub fn change(&mut self, changes: Changes, now: SystemTime) {
         let inode = &mut self.inode;
-        let clamped = |time| {
-            let (time, nanos) = split_time(time);
-            time + Duration::from_nanos(nanos as u64)
-        };
-        inode.mode = changes
-            .mode
-            .map_or(inode.mode, |mode| inode.file_type() | mode & 0o7777);
-        (inode.uid, inode.gid) = (changes.uid.or(inode.uid), changes.gid.or(inode.gid));
-        inode.accessed = changes.accessed.map_or(inode.accessed, clamped);
-        inode.modified = changes.modified.map_or(inode.modified, clamped);
+        changes.apply_to(inode);
         inode.changed = now;
         if let Some(size) = changes.size.filter(|size| *size != inode.size) {
             self.data.resize(size as usize, 0);

@@ -1,12 +1,13 @@
 //! Reading and writing the content of a file by its inode.
 
+use std::collections::HashMap;
 use std::time::SystemTime;
 
 use dbos_client::{Error, Result, Row, field, first_field};
 
-use super::{History, Inode, Volume};
-use crate::content::copy_overlap;
+use super::{BufferedChanges, History, Inode, Volume};
 use crate::parallel::block_key;
+use crate::versioned::{Head, copy_blocks};
 use crate::{Kind, PARALLEL_BLOCKS_MAX, WRITE_MAX};
 
 /// 16 TiB.
@@ -98,16 +99,56 @@ impl Volume {
         (offset, length): (i64, usize),
         is_current: impl FnOnce() -> bool,
     ) -> Result<Content> {
-        let mut data = self.retrying(|| self.read(file, offset, length)).await?;
-        let is_same = |now: Inode| now.version == file.version;
-        let is_unchanged =
-            self.is_past() || is_current() || self.refresh(file).await?.is_some_and(is_same);
-        if !is_unchanged {
-            data = self
-                .retrying(|| self.read_snapshot(file, offset, length))
-                .await?;
-        }
+        let head = Head::from(file);
+        let read = self.retrying(|| self.read(file, offset, length));
+        let now = async {
+            if self.is_past() || is_current() {
+                return Ok(Some(head));
+            }
+            Ok(self.refresh(file).await?.as_ref().map(Head::from))
+        };
+        let unchanged = head.read_unchanged(read, now).await?;
+        let is_unchanged = unchanged.is_some();
+        let data = match unchanged {
+            Some(data) => data,
+            None => {
+                self.retrying(|| self.read_snapshot(file, offset, length))
+                    .await?
+            }
+        };
         Ok(Content { data, is_unchanged })
+    }
+
+    /// Reads whole localized files with one statement. A file that lacks blocks is left out. The
+    /// caller must know that the files have not changed meanwhile.
+    pub async fn read_whole<'a>(&self, files: &'a [Inode]) -> Result<Vec<(&'a Inode, Vec<u8>)>> {
+        let sql = format!(
+            "SELECT block_no, data, file_id FROM localized_file {} \
+             WHERE home = $1 AND file_id = ANY($2)",
+            self.as_of
+        );
+        let numbers = Vec::from_iter(files.iter().map(|file| file.number));
+        let home = self.tree.home;
+        let rows = self
+            .tree
+            .client
+            .read(home, &sql, &[&home, &numbers])
+            .await?;
+        let mut by_file = HashMap::<i64, Vec<&Row>>::new();
+        for row in &rows {
+            by_file.entry(field(row, 2)?).or_default().push(row);
+        }
+        let mut whole = Vec::new();
+        for file in files {
+            let blocks = by_file.remove(&file.number).unwrap_or_default();
+            let block_size = i64::from(file.block_size);
+            if blocks.len() as i64 * block_size >= file.size {
+                let mut data = vec![0; file.size as usize];
+                copy_blocks(&mut data, 0, block_size, blocks)?;
+                whole.push((file, data));
+            }
+        }
+        Ok(whole)
     }
 
     /// Reads a file's size and its blocks in one statement, which involves all partitions.
@@ -133,10 +174,8 @@ impl Volume {
                 continue;
             }
             let mut data = vec![0; (size - offset).clamp(0, length as i64) as usize];
-            for row in rows.iter().filter(|row| !is_inode(row)) {
-                let (block, content): (i64, &[u8]) = (field(row, 0)?, field(row, 1)?);
-                copy_overlap(&mut data, offset, content, block * block_size);
-            }
+            let blocks = rows.iter().filter(|row| !is_inode(row));
+            copy_blocks(&mut data, offset, block_size, blocks)?;
             return Ok(data);
         }
     }
@@ -156,10 +195,7 @@ impl Volume {
             self.blocks_in_range(file, "block_no, data", (first, last), "")
                 .await?
         };
-        for row in &rows {
-            let (block, content): (i64, &[u8]) = (field(row, 0)?, field(row, 1)?);
-            copy_overlap(data, offset, content, block * block_size);
-        }
+        copy_blocks(data, offset, block_size, &rows)?;
         Ok(rows.len() as i64 > last - first)
     }
 
@@ -235,12 +271,14 @@ impl Volume {
 
     /// As [`Volume::write`], for writes that a program made earlier. The modification time never
     /// moves backwards. The program cannot repeat them, so a volume [for programs](Self::for_programs)
-    /// also waits while the provenance journal is full.
+    /// also waits while the provenance journal is full. `changes` follow the writes: in the same
+    /// transaction if the file is localized.
     pub async fn write_buffered(
         &self,
         (inode, kind): (i64, Kind),
         writes: &[Write],
         effects: WriteEffects,
+        changes: Option<&BufferedChanges>,
         fence: Option<i64>,
         history: &History,
     ) -> Result<Kind> {
@@ -257,12 +295,13 @@ impl Volume {
         ];
         let attempt = || async move {
             if kind == Kind::Localized {
-                let (old, row) = self.call_after(history, "write_buffered", args).await?;
+                let localized = self.call_after(history, "write_buffered", args, changes);
+                let (old, row) = localized.await?;
                 if field(&row, 2)? {
                     return Ok((old, Kind::Localized));
                 }
             }
-            let parallel = self.call_after(history, "write_buffered_parallel", args);
+            let parallel = self.call_after(history, "write_buffered_parallel", args, None);
             Ok((parallel.await?.0, Kind::Parallel))
         };
         let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
@@ -271,6 +310,9 @@ impl Volume {
             size.max(write.offset.unwrap_or(size) + write.data.len() as i64)
         };
         history.note_write(old, writes.iter().fold(old.size, grown));
+        if let Some(changes) = changes.filter(|_| kind == Kind::Parallel) {
+            self.set_buffered_attributes(inode, changes).await?;
+        }
         Ok(kind)
     }
 

@@ -198,7 +198,7 @@ impl Volume {
             &effects.drops_set_id,
             &mark,
         ];
-        let record = || self.call_after(history, "record_marked_extension", args);
+        let record = || self.call_after(history, "record_marked_extension", args, None);
         let requested = Instant::now();
         let (old, row) = self.retrying_on(&full, record).await?;
         let Some(value) = field::<Option<SystemTime>>(&row, 2)? else {
@@ -234,7 +234,9 @@ impl Volume {
         history: &History,
     ) -> Result<bool> {
         let args: Params<'_> = &[&claim.inode, &claim.id];
-        let (old, row) = self.call_after(history, "record_overwrite", args).await?;
+        let (old, row) = self
+            .call_after(history, "record_overwrite", args, None)
+            .await?;
         history.note_write(old, old.size);
         field(&row, 2)
     }

@@ -3,9 +3,9 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use dbos_client::{Params, Result, Row, field, first_row};
+use dbos_client::{Params, Result, Row, ToSql, field, first_row};
 
-use super::{Handle, Inode, NewInode, Session, Volume, fresh_number};
+use super::{BufferedChanges, Handle, Inode, NewInode, Session, Volume, fresh_number};
 
 /// A state of a file's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -122,24 +122,35 @@ impl Volume {
     }
 
     /// As [`Volume::call`], unless the file `args[0]` has gone back. Returns its version before the
-    /// call, and a row whose third column is the procedure's result.
+    /// call, and a row whose third column is the procedure's result. `changes` are stored too if that
+    /// result is true.
     pub(super) async fn call_after(
         &self,
         history: &History,
         procedure: &str,
         args: Params<'_>,
+        changes: Option<&BufferedChanges>,
     ) -> Result<(Version, Row)> {
-        let count = args.len() + 2;
-        let rest: String = (3..=count).map(|n| format!(", ${n}")).collect();
-        let sql = format!(
-            "SELECT old_version, old_size, fs.{procedure}($1, $2{rest}) \
-             FROM fs.check_history($1, $2, $3, ${}, ${})",
-            count + 1,
-            count + 2
-        );
         let newest = history.newest();
-        let seen: Params<'_> = &[&newest.number, &newest.size];
-        let rows = self.change(&sql, &[args, seen].concat()).await?;
+        let attributes = changes.map(BufferedChanges::arguments);
+        let mut all: Vec<&(dyn ToSql + Sync)> = Vec::new();
+        let mut add = |more: &[_]| -> String {
+            let first = all.len() + 3;
+            all.extend_from_slice(more);
+            (first..first + more.len())
+                .map(|n| format!(", ${n}"))
+                .collect()
+        };
+        let mut call = format!("fs.{procedure}($1, $2{})", add(args));
+        if let Some(attributes) = &attributes {
+            let rest = add(&attributes.params());
+            let set = format!("fs.set_buffered_attributes($1, $2, $3{rest})");
+            call = format!("CASE WHEN {call} THEN {set} ELSE false END");
+        }
+        let seen = add(&[&newest.number, &newest.size]);
+        let sql =
+            format!("SELECT old_version, old_size, {call} FROM fs.check_history($1, $2, $3{seen})");
+        let rows = self.change(&sql, &all).await?;
         let row = first_row(&rows)?;
         Ok((version_of(row)?, row.clone()))
     }

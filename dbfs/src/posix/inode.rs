@@ -61,6 +61,23 @@ pub struct Changes {
     pub modified: Option<SystemTime>,
 }
 
+impl Changes {
+    /// Sets all but the size, as the database would store them.
+    pub fn apply_to(&self, inode: &mut Inode) {
+        let clamped = |time| {
+            let (time, nanos) = split_time(time);
+            time + Duration::from_nanos(nanos as u64)
+        };
+        if let Some(mode) = self.mode {
+            inode.mode = inode.file_type() | mode & 0o7777;
+        }
+        inode.uid = self.uid.or(inode.uid);
+        inode.gid = self.gid.or(inode.gid);
+        inode.accessed = self.accessed.map_or(inode.accessed, clamped);
+        inode.modified = self.modified.map_or(inode.modified, clamped);
+    }
+}
+
 /// The texts of the two queries that read an inode by its key.
 #[derive(Debug)]
 pub(super) struct Lookups {

@@ -2,9 +2,15 @@
 
 use std::time::Duration;
 
-use dbos_client::{Result, field, first_field};
+use dbos_client::{Params, Result, Row, field, first_field};
 
+use super::waiting::OWN_CONNECTION;
 use super::{Volume, call_text};
+
+/// The pid in the row of a delegation. See `sql/locks.sql`.
+pub(super) const DELEGATED: i64 = -1;
+/// As in `fs.set_lock`: the time that a mount gets to return a delegation.
+const RECALL_WAIT: Duration = Duration::from_secs(3);
 
 /// A range of a file that an owner locks or unlocks.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +42,7 @@ impl Volume {
     /// and otherwise whether the owner now holds any lock of this kind on the file.
     pub async fn set_lock(&self, lock: &Lock, wait: Duration) -> Result<Option<bool>> {
         let (pid, seconds) = (i64::from(lock.pid), wait.as_secs_f64());
-        let args: dbos_client::Params<'_> = &[
+        let args: Params<'_> = &[
             &lock.inode,
             &lock.is_flock,
             &lock.mount,
@@ -47,19 +53,28 @@ impl Volume {
             &pid,
             &seconds,
         ];
-        let (sql, params) = (call_text("set_lock", args.len()), self.with_owner(args));
-        first_field(
-            &self
-                .tree
-                .client
-                .call_waiting(self.tree.home, &sql, &params, wait)
-                .await?,
-        )
+        // The call may wait for a recall even without `wait`.
+        let wait = wait.max(OWN_CONNECTION);
+        first_field(&self.call_waiting("set_lock", args, wait).await?)
+    }
+
+    async fn call_waiting(
+        &self,
+        procedure: &str,
+        args: Params<'_>,
+        wait: Duration,
+    ) -> Result<Vec<Row>> {
+        let sql = call_text(procedure, args.len());
+        let params = self.with_owner(args);
+        self.tree
+            .client
+            .call_waiting(self.tree.home, &sql, &params, wait)
+            .await
     }
 
     pub async fn lock_conflict(&self, lock: &Lock) -> Result<Option<Conflict>> {
         let exclusive = lock.exclusive == Some(true);
-        let args: dbos_client::Params<'_> = &[
+        let args: Params<'_> = &[
             &lock.inode,
             &lock.is_flock,
             &lock.mount,
@@ -68,9 +83,14 @@ impl Volume {
             &lock.last,
             &exclusive,
         ];
-        let rows = self
-            .query(&call_text("lock_conflict", args.len()), args)
-            .await?;
+        let sql = call_text("lock_conflict", args.len());
+        let mut rows = self.query(&sql, args).await?;
+        if !rows.is_empty() && field::<i64>(&rows[0], 3)? == DELEGATED {
+            let recall: Params<'_> = &[&lock.inode, &lock.is_flock, &RECALL_WAIT.as_secs_f64()];
+            self.call_waiting("recall_locks", recall, RECALL_WAIT)
+                .await?;
+            rows = self.query(&sql, args).await?;
+        }
         let conflict = |row| {
             let is_local = field::<i64>(row, 4)? == lock.mount;
             Ok(Conflict {
@@ -78,7 +98,7 @@ impl Volume {
                 last: field(row, 1)?,
                 exclusive: field(row, 2)?,
                 pid: if is_local {
-                    field::<i64>(row, 3)? as u32
+                    field::<i64>(row, 3)?.max(0) as u32
                 } else {
                     0
                 },

@@ -6,8 +6,10 @@
 //! Errors have the SQLSTATEs of [`Tree`], or `FSnnn` for the Linux error number `nnn`.
 
 mod batch;
+mod buffered_changes;
 mod check;
 mod content;
+mod delegation;
 mod direct;
 mod entries;
 mod history;
@@ -29,6 +31,7 @@ use dbos_client::{Error, Params, Result, Row, ServerKind, ToSql};
 
 use crate::Tree;
 pub use batch::{NameChange, Unstored};
+pub use buffered_changes::BufferedChanges;
 pub use check::{Problem, check};
 pub(crate) use content::check_size;
 pub use content::{Content, FILE_SIZE_MAX, Write, WriteEffects};

@@ -13,7 +13,7 @@ use super::Volume;
 /// The most changes that are in flight at once, each on a connection of its own.
 const CONNECTIONS_MAX: usize = 64;
 /// Any wait above zero gives a call its own connection.
-const OWN_CONNECTION: Duration = Duration::from_millis(1);
+pub(super) const OWN_CONNECTION: Duration = Duration::from_millis(1);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// See [`Volume::for_programs`].

@@ -16,6 +16,9 @@ CREATE OR REPLACE FUNCTION dbos_branch.lock_holder(in_home int8, in_user text, i
 DECLARE
     holder text;
 BEGIN
+    -- This recalls a delegation, so that the table has the programs' locks.
+    PERFORM 1 FROM fs.file_lock l
+    WHERE l.home = in_home AND l.user_name = in_user AND l.inode = in_inode AND l.pid = -1 FOR UPDATE;
     PERFORM 1 FROM fs.file_lock l WHERE l.home = in_home AND l.user_name = in_user AND l.inode = in_inode;
     IF NOT FOUND THEN
         RETURN NULL;
@@ -25,7 +28,8 @@ BEGIN
     IF dbos_last_heartbeat('fs.mount', in_home, 0) < now() - interval '15 seconds' THEN
         PERFORM fs.expire_mounts(in_home, in_user, interval '10 seconds');
     END IF;
-    SELECT format('process %s, through the mount of %s', l.pid, m.description) INTO holder
+    SELECT format('%s, through the mount of %s', coalesce('process ' || nullif(l.pid, -1), 'a process'),
+                  m.description) INTO holder
     FROM fs.file_lock l
     JOIN fs.mount m ON m.home = in_home AND m.user_name = in_user AND m.mount_id = l.mount_id
     WHERE l.home = in_home AND l.user_name = in_user AND l.inode = in_inode

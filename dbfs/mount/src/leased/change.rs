@@ -101,8 +101,7 @@ impl<'a> Passing<'a> {
             self.leases
                 .extend([ticket.lease].into_iter().chain(directory.destination));
         }
-        self.leases
-            .extend(known.batch.claim(number).map(|claim| claim.id));
+        self.leases.extend(known.claims_on(number));
         self.tickets.push(ticket);
     }
 

@@ -1,6 +1,6 @@
 //! The names and rows that a mount holds under its leases on directories.
 //!
-//! Whatever a live directory has here is what the database has, or will have with the pending batch.
+//! Whatever a live directory has here is what the database has, or will have with the pending batches.
 //! Other clients cannot change it. A change through this mount removes what it may write before it is
 //! sent, and no read that overlaps with that change is stored.
 
@@ -45,6 +45,8 @@ pub(crate) struct Directory {
     pub generation: u64,
     /// The lookups that had to ask the database.
     pub misses: u64,
+    /// The name of the last small file whose content was fetched. See `neighbours`.
+    pub last_fetched: Option<String>,
 }
 
 /// The state of a directory when a read or a change began.
@@ -70,7 +72,10 @@ pub(crate) struct Known {
     /// The rows of files with several names. A change of one name changes all of them.
     linked: HashSet<i64>,
     pub pauses: Pauses,
+    /// The batch that takes new changes.
     pub batch: Batch,
+    /// Its predecessor, while that is on its way to the database.
+    pub sent: Option<Batch>,
 }
 
 impl Directory {
@@ -114,6 +119,20 @@ impl Directory {
 }
 
 impl Known {
+    pub fn batches(&self) -> impl Iterator<Item = &Batch> {
+        self.sent.iter().chain([&self.batch])
+    }
+
+    /// True if the database may not have the present state of this inode, or of its entries.
+    pub fn is_unstored(&self, number: i64) -> bool {
+        self.batches().any(|batch| batch.involves(number))
+    }
+
+    pub fn claims_on(&self, directory: i64) -> impl Iterator<Item = LeaseId> {
+        self.batches()
+            .filter_map(move |batch| Some(batch.claim(directory)?.id))
+    }
+
     /// The directory, if it may answer.
     pub fn live(&mut self, number: i64) -> Option<&mut Directory> {
         let now = Instant::now();
@@ -308,6 +327,7 @@ impl Known {
             changes: 0,
             generation: 0,
             misses: 0,
+            last_fetched: None,
         };
         self.by_path.insert(own.path(), own.number);
         self.directories.insert(own.number, directory);

@@ -22,6 +22,7 @@ use futures::future::join_all;
 
 pub(crate) use change::{Outcome, Passing, Touched};
 pub(crate) use known::{Known, Name, Ticket};
+pub(crate) use pauses::Pauses;
 
 use crate::errno::errno;
 use crate::lock;
@@ -141,34 +142,40 @@ impl State {
         if is_due {
             let directory = self.stored(number).await?;
             if directory.links > 0 && !directory.parent.starts_with('~') {
-                self.lease(&directory, None).await;
+                self.lease(&directory, false).await;
             }
         }
         Ok(())
     }
 
-    /// Leases a directory. With `claim` on the directory above, it is a new one that is not stored yet.
-    pub async fn lease(&self, directory: &Inode, claim: Option<LeaseId>) {
-        let has_room = lock(&self.known).directories.len() < DIRECTORIES_MAX;
+    /// Leases a directory. `is_new`: it is not stored yet.
+    pub async fn lease(&self, directory: &Inode, is_new: bool) {
+        // The directory's own row lies under the claims on the directory above.
+        let (has_room, claims) = {
+            let known = lock(&self.known);
+            let above = known.by_path.get(&directory.parent);
+            let claims = above.into_iter().flat_map(|above| known.claims_on(*above));
+            (
+                known.directories.len() < DIRECTORIES_MAX,
+                Vec::from_iter(claims),
+            )
+        };
         let Some(leases) = self.leases.as_ref().filter(|_| has_room) else {
             return;
         };
-        let leased = match self
-            .request_lease(leases, directory, claim.as_slice())
-            .await
-        {
+        let leased = match self.request_lease(leases, directory, &claims).await {
             Ok(Some(leased)) => leased,
             // The read without a lease reports an error.
             Ok(None) | Err(_) => return,
         };
-        let expected = claim.is_none().then_some(directory.number);
+        let expected = (!is_new).then_some(directory.number);
         {
             let mut known = lock(&self.known);
             if leased.own.as_ref().map(|own| own.number) == expected
                 && !known.pauses.is_surprise(leased.lease.id)
                 && !known.directories.contains_key(&directory.number)
             {
-                let has_page = !self.records_reads || claim.is_some();
+                let has_page = !self.records_reads || is_new;
                 known.add(leased.own.as_ref().unwrap_or(directory), &leased, has_page);
                 return known.pauses.granted(directory.number);
             }
@@ -252,7 +259,11 @@ impl State {
                 }
             }
         };
-        if lock(&self.known).batch.has_claim(lease) {
+        let is_claim = lock(&self.known)
+            .batches()
+            .any(|batch| batch.has_claim(lease));
+        self.recall_delegation(lease).await;
+        if is_claim {
             self.store_batch().await;
         } else if is_burst {
             self.close_all().await;
@@ -288,7 +299,7 @@ impl State {
             if let Some(directory) = known.of(ticket) {
                 directory.is_closing = true;
                 leases.extend([ticket.lease].into_iter().chain(directory.destination));
-                is_in_batch |= known.batch.involves(ticket.directory);
+                is_in_batch |= known.is_unstored(ticket.directory);
             }
         }
         (leases, is_in_batch)

@@ -1,4 +1,5 @@
-//! Keeps a mount from leasing directories that other clients keep changing.
+//! Keeps a mount from leasing directories that other clients keep changing, and from taking the locks of
+//! files that they keep locking.
 //!
 //! A recall costs the writer a round trip, and the mount all that it knew of the directory. So the mount
 //! pauses before it asks again, and the pause doubles while recalls follow each other closely.

@@ -7,11 +7,13 @@ use std::time::{Duration, Instant};
 use dbfs::posix::{Inode, NameChange, Unstored};
 use dbos_client::{Lease, LeaseId};
 
+use crate::leased::Ticket;
+
 /// These keep the transaction short, and within one log entry.
 const INODES_MAX: usize = 128;
 const BYTES_MAX: usize = 1 << 20;
 /// A claim takes no more changes when less than this is left of it.
-const CLAIM_MARGIN: Duration = Duration::from_millis(500);
+pub(super) const CLAIM_MARGIN: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub(crate) struct Batch {
@@ -30,6 +32,8 @@ pub(crate) struct Batch {
     touched: HashMap<i64, (Inode, i32)>,
     /// By directory.
     claims: HashMap<i64, Lease>,
+    /// The directories that it removes. Their leases end when it is stored.
+    pub removed: Vec<Ticket>,
 }
 
 /// The arguments of `Volume::store_names_and_batch`.
@@ -87,6 +91,11 @@ impl Batch {
 
     pub fn get(&mut self, number: i64) -> Option<&mut Unstored> {
         self.inodes.get_mut(&number).map(|(_, unstored)| unstored)
+    }
+
+    /// The bytes of a new file.
+    pub fn content(&self, number: i64) -> Option<&[u8]> {
+        self.inodes.get(&number).map(|(_, new)| &new.data[..])
     }
 
     pub fn add(&mut self, unstored: Unstored) {

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use dbfs::posix::{Changes, Inode, NewInode, Unstored, Version};
-use dbos_client::LeaseId;
+use dbos_client::Lease;
 use tokio::sync::RwLockReadGuard;
 
+use super::DELAY;
+use super::batch::CLAIM_MARGIN;
 use crate::buffer::Buffer;
 use crate::leased::{Known, Name};
 use crate::lock;
@@ -27,11 +29,18 @@ impl State {
     ) -> Option<Inode> {
         let _gate = self.enter().await?;
         let above = free_name(&mut lock(&self.known), (directory, name))?;
-        let claim = self.claim(directory).await?;
+        self.claim(directory).await?;
         if new.mode & libc::S_IFMT == Inode::DIRECTORY {
             let planned = self.volume.unstored((&above, name), new, now());
-            self.lease(&planned.inode, Some(claim)).await;
-            self.claim(new.number).await?;
+            // A removed directory still has the lease on this path.
+            if lock(&self.known)
+                .by_path
+                .contains_key(&planned.inode.path())
+            {
+                return None;
+            }
+            self.lease(&planned.inode, true).await;
+            self.take_claim(new.number).await?;
         }
         let mut known = lock(&self.known);
         let above = free_name(&mut known, (directory, name))?;
@@ -79,11 +88,15 @@ impl State {
     /// The bytes from `start` up to `stop` of a file that is not stored yet.
     pub async fn read_locally(&self, number: i64, (start, stop): (u64, u64)) -> Option<Bytes> {
         // Another job reads from the database, so that provenance sees it.
-        if lock(&self.known).batch.caller? != crate::callers::current() {
+        let caller = Some(crate::callers::current());
+        if lock(&self.known)
+            .batches()
+            .any(|batch| batch.caller.is_some() && batch.caller != caller)
+        {
             self.store_batch_with(number).await;
         }
-        let mut known = lock(&self.known);
-        let data = &known.batch.get(number)?.data;
+        let known = lock(&self.known);
+        let data = known.batches().find_map(|batch| batch.content(number))?;
         let within = |at: u64| at.min(data.len() as u64) as usize;
         Some(Bytes::copy_from_slice(&data[within(start)..within(stop)]))
     }
@@ -163,19 +176,43 @@ impl State {
                 return (!is_paused && lock(&self.known).batch.admits()).then_some(gate);
             }
             drop(gate);
-            self.store_batch().await;
+            self.send_full_batch().await;
         }
     }
 
-    /// Returns the claim on a directory that may take another change. The caller has [entered](Self::enter).
-    pub(super) async fn claim(&self, directory: i64) -> Option<LeaseId> {
-        let lease = {
-            let mut known = lock(&self.known);
-            if let Some(claim) = known.batch.claim(directory) {
-                return known.batch.is_claimed(directory).then_some(claim.id);
+    /// Makes sure that a directory may take another change. The caller has [entered](Self::enter).
+    ///
+    /// A batch that is on its way would wait for a new claim, whose recall would wait for that batch.
+    /// So this shares the claim of that batch, or waits for its end.
+    pub(super) async fn claim(&self, directory: i64) -> Option<()> {
+        let write_back = self.write_back.as_ref()?;
+        loop {
+            let stored = write_back.stored.notified();
+            {
+                let mut known = lock(&self.known);
+                if known.batch.claim(directory).is_some() {
+                    return known.batch.is_claimed(directory).then_some(());
+                }
+                known.live(directory)?;
+                let Some(sent) = &known.sent else {
+                    break;
+                };
+                let needed = Instant::now() + CLAIM_MARGIN + 2 * DELAY;
+                let lasts =
+                    |claim: &Lease| claim.until > needed && !known.pauses.is_surprise(claim.id);
+                if let Some(claim) = sent.claim(directory).filter(lasts) {
+                    known.batch.add_claim(directory, claim);
+                    write_back.begun.notify_one();
+                    return Some(());
+                }
             }
-            known.live(directory)?.lease.id
-        };
+            stored.await;
+        }
+        self.take_claim(directory).await
+    }
+
+    async fn take_claim(&self, directory: i64) -> Option<()> {
+        let lease = lock(&self.known).live(directory)?.lease.id;
         let leases = self.leases.as_ref()?;
         let claim = leases.claim(lease, "directory").await.ok()??;
         let mut known = lock(&self.known);
@@ -184,7 +221,7 @@ impl State {
         }
         known.batch.add_claim(directory, claim);
         self.write_back.as_ref()?.begun.notify_one();
-        known.batch.is_claimed(directory).then_some(claim.id)
+        known.batch.is_claimed(directory).then_some(())
     }
 }
 

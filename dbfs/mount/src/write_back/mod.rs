@@ -2,12 +2,13 @@
 //!
 //! The mount creates an inode in its own memory if its lease on the directory shows that the name is free.
 //! Small writes, attributes, a rename and the removal of that inode stay there too (`local`). So do
-//! the rename and the unlink of a stored file that has one name (`names`). Before its
+//! the rename and the unlink of a stored file that has one name, and `rmdir` (`names`). Before its
 //! first such change in a directory, the mount takes a **claim** on it. The database then holds back every
 //! reader of the directory, and recalls the claim, so no other client can see that an entry is missing.
 //!
 //! The batch is stored after [`DELAY`], when it is full, at an fsync, at a recall, and before any other
-//! change. A crash therefore loses only the newest changes, and keeps their order.
+//! change. A crash therefore loses only the newest changes, and keeps their order. The next batch is
+//! filled while one is on its way, and is sent after it.
 
 mod batch;
 mod local;
@@ -21,12 +22,14 @@ use dbfs::posix::{NameChange, Unstored};
 use fuser::Errno;
 use fuser::asynchronous::Result;
 use futures::future::{join, join_all};
-use tokio::sync::{Notify, RwLock};
+use tokio::sync::{Notify, OwnedMutexGuard, RwLock};
+use tokio::task::JoinHandle;
 
 pub(crate) use batch::Batch;
 use batch::Contents;
 pub(crate) use local::now;
 
+use crate::callers::{self, Caller};
 use crate::errno::errno;
 use crate::leased::Passing;
 use crate::lock;
@@ -39,9 +42,12 @@ const PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(crate) struct WriteBack {
-    /// Shared by local changes. Held exclusively while the batch is on its way to the database.
+    /// Shared by local changes. Held exclusively while the batch is replaced by an empty one.
     gate: RwLock<()>,
+    /// Held while a batch is on its way to the database.
+    turn: Arc<tokio::sync::Mutex<()>>,
     begun: Notify,
+    stored: Notify,
     paused_until: Mutex<Option<Instant>>,
     /// The directories that have lost new entries, until an fsync has reported that.
     failures: Mutex<HashMap<i64, Errno>>,
@@ -59,18 +65,48 @@ impl State {
 
     /// Returns when all earlier local changes are stored, or have failed.
     pub async fn store_batch(&self) {
-        if self.write_back.is_none() || lock(&self.known).batch.is_empty() {
+        let Some(write_back) = &self.write_back else {
+            return;
+        };
+        if lock(&self.known).batches().all(Batch::is_empty) {
             return;
         }
-        // The task goes on if the caller is killed.
-        if let Some(state) = self.shared.upgrade() {
-            let _ = tokio::spawn(async move { state.send_batch().await }).await;
+        let turn = Arc::clone(&write_back.turn).lock_owned().await;
+        if let Some(task) = self.start_sending(turn).await {
+            let _ = task.await;
         }
+    }
+
+    /// Returns when the batch has room again.
+    async fn send_full_batch(&self) {
+        if let Some(write_back) = &self.write_back {
+            let turn = Arc::clone(&write_back.turn).lock_owned().await;
+            if lock(&self.known).batch.is_full() {
+                self.start_sending(turn).await;
+            }
+        }
+    }
+
+    /// Replaces the batch by an empty one. The task that stores it goes on if the caller is killed.
+    async fn start_sending(&self, turn: OwnedMutexGuard<()>) -> Option<JoinHandle<()>> {
+        let state = self.shared.upgrade()?;
+        let gate = self.write_back.as_ref()?.gate.write().await;
+        let mut known = lock(&self.known);
+        let batch = std::mem::take(&mut known.batch);
+        known.sent = Some(batch).filter(|batch| !batch.is_empty());
+        let is_sent = known.sent.is_some();
+        drop((known, gate));
+        is_sent.then(|| {
+            tokio::spawn(async move {
+                state.send_batch().await;
+                drop(turn);
+            })
+        })
     }
 
     /// Before a read of an inode, or of its entries, from the database.
     pub async fn store_batch_with(&self, number: i64) {
-        if lock(&self.known).batch.involves(number) {
+        if lock(&self.known).is_unstored(number) {
             self.store_batch().await;
         }
     }
@@ -91,46 +127,60 @@ impl State {
             .is_some_and(|own| !lock(&own.failures).is_empty())
     }
 
+    /// Stores the batch that was sent, and gives back the claims that its successor does not share.
     async fn send_batch(&self) {
         let (Some(write_back), Some(leases)) = (&self.write_back, &self.leases) else {
             return;
         };
-        let _gate = write_back.gate.write().await;
         let mut passing = Passing::new(self);
-        let (claims, contents) = {
-            let mut known = lock(&self.known);
-            let claims: Vec<_> = known.batch.claims().collect();
-            claims
-                .iter()
-                .for_each(|(directory, _)| passing.add(&mut known, *directory));
-            let contents = known.batch.contents();
-            let directories = contents.touched.iter().map(|(inode, _)| inode);
-            for inode in directories.chain(contents.new.iter().map(|new| &new.inode)) {
-                passing.add_covers(&mut known, inode);
-                // The row was read again after its directory had stopped answering.
-                if known
-                    .covered(inode.number)
-                    .is_none_or(|(row, ..)| row != inode)
-                {
-                    known.remove_row(inode.number);
-                    self.promises.withdraw_attributes(self.ino(inode.number));
-                }
-            }
-            (
-                Vec::from_iter(claims.into_iter().map(|(_, id)| id)),
-                contents,
-            )
+        let Some((caller, contents)) = self.prepare_batch(&mut passing) else {
+            return;
         };
-        passing.leases.extend(&claims);
-        let caller = lock(&self.known).batch.caller.flatten();
         passing.has_ended = contents.touched.is_empty()
-            || crate::callers::acting(caller, self.send(&passing, &contents)).await;
+            || callers::acting(caller, self.send(&passing, &contents)).await;
         if !passing.has_ended {
             *lock(&write_back.paused_until) = Some(Instant::now() + PAUSE);
         }
         drop(passing);
-        lock(&self.known).batch = Batch::default();
-        leases.give_back(&claims).await;
+        let (claims, removed) = {
+            let mut known = lock(&self.known);
+            let sent = known.sent.take().unwrap_or_default();
+            let claims = sent.claims().map(|(_, id)| id);
+            let claims = Vec::from_iter(claims.filter(|id| !known.batch.has_claim(*id)));
+            (claims, sent.removed)
+        };
+        write_back.stored.notify_waiters();
+        let have_lasted = leases.give_back(&claims).await;
+        if let Some(observed) = self.observed.as_ref().filter(|_| !have_lasted) {
+            observed.note_lapsed_claim();
+        }
+        self.close_later(removed);
+    }
+
+    /// Lets the batch that was sent pass the mount's leases and claims.
+    fn prepare_batch(&self, passing: &mut Passing<'_>) -> Option<(Caller, Contents)> {
+        let mut known = lock(&self.known);
+        let sent = known.sent.as_ref()?;
+        let caller = sent.caller.flatten();
+        let contents = sent.contents();
+        for (directory, claim) in Vec::from_iter(sent.claims()) {
+            passing.add(&mut known, directory);
+            passing.leases.push(claim);
+        }
+        let directories = contents.touched.iter().map(|(inode, _)| inode);
+        for inode in directories.chain(contents.new.iter().map(|new| &new.inode)) {
+            passing.add_covers(&mut known, inode);
+            // The row was read again after its directory had stopped answering. The next batch may
+            // have a newer one.
+            let is_other = known
+                .covered(inode.number)
+                .is_none_or(|(row, ..)| row != inode);
+            if is_other && !known.batch.involves(inode.number) {
+                known.remove_row(inode.number);
+                self.promises.withdraw_attributes(self.ino(inode.number));
+            }
+        }
+        Some((caller, contents))
     }
 
     /// False if the database does not have exactly what the mount has shown.

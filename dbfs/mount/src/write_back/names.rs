@@ -1,4 +1,4 @@
-//! The renames and unlinks of files that a mount with `--write-back` makes in its own memory.
+//! The renames and removals that a mount with `--write-back` makes in its own memory.
 //!
 //! A file that is not stored yet moves or vanishes within the batch. For a stored file, the batch
 //! lists the change. Each function returns `None` if the caller must send the change as usual.
@@ -35,6 +35,29 @@ impl State {
         if self.forget_file(&mut known, &file) {
             known.batch.add_change(unlink(entry.0, file));
         }
+        Some(())
+    }
+
+    pub async fn remove_directory_locally(&self, entry: Entry<'_>) -> Option<()> {
+        self.write_back.as_ref()?;
+        let number = empty_directory(&mut lock(&self.known), entry)?.number;
+        let _gate = self.enter().await?;
+        self.claim(entry.0).await?;
+        self.claim(number).await?;
+        let mut known = lock(&self.known);
+        let directory = empty_directory(&mut known, entry).filter(|row| row.number == number)?;
+        let mut above = known.row(entry.0)?;
+        let ticket = known.ticket(number)?;
+        known.of(&ticket)?.is_closing = true;
+        known.batch.removed.push(ticket);
+        above.links -= u32::from(above.links > 2);
+        if self.forget_file(&mut known, &directory) {
+            known.batch.add_change(unlink(entry.0, directory));
+        } else {
+            // The database counts the removal of a stored directory by itself.
+            known.batch.touch(&above, -1);
+        }
+        self.set_entry(&mut known, (above, entry.1), None, now());
         Some(())
     }
 
@@ -131,6 +154,13 @@ impl State {
         self.promises.withdraw_attributes(self.ino(file.number));
         known.batch.remove(file.number).is_none()
     }
+}
+
+/// The entry, if it is a directory that is known to have no entries.
+fn empty_directory(known: &mut Known, (above, name): Entry<'_>) -> Option<Inode> {
+    let directory = known.child(above, name)??;
+    let first = known.page(directory.number, "", 1)?;
+    first.is_empty().then_some(directory)
 }
 
 fn unlink(directory: i64, file: Inode) -> NameChange {

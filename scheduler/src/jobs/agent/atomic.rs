@@ -12,11 +12,13 @@ use dbos_client::{Login, Params};
 use super::attempt::Context;
 use super::order::AttemptId;
 use super::output::Log;
-use super::sandbox::{Access, Endpoint, Identity};
+use super::sandbox::{Access, Endpoint, Identity, MountReport};
 use crate::runner::{Cause, Ended};
 
 /// The branch lasts so much longer than the task's time limit. That of a review does not expire.
 const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
+const MISSED_FILES: &str =
+    "during a failover or a stall, the task's SQL may have missed some of its new files";
 const HAS_READS: &str = "SELECT sched.has_reads($1, sched.proof($1), $2, $3)";
 const RECORD_INPUTS: &str = "SELECT sched.record_inputs($1, $2, $3, $4, $5::text::jsonb)";
 const COMMIT: &str = "SELECT sched.commit_attempt($1, $2, $3, $4, $5, $6)";
@@ -79,7 +81,20 @@ impl Atomic {
         mut ended: Ended,
         log: &mut Log<'_>,
     ) -> Ended {
-        let observed = access.close().await;
+        let MountReport {
+            observed,
+            may_have_missed_files,
+        } = access.close().await;
+        // The command may also have failed for that reason.
+        if may_have_missed_files && ended.cause == Cause::Exit {
+            self.discard().await;
+            log.notice(&format!("the changes were not merged: {MISSED_FILES}"));
+            return Ended {
+                cause: Cause::Conflict,
+                detail: Some(MISSED_FILES.into()),
+                ..ended
+            };
+        }
         if (ended.cause, ended.exit_code) != (Cause::Exit, Some(0)) {
             if let Err(error) = observed {
                 log.notice(&error.to_string());

@@ -29,6 +29,8 @@ mod service;
 mod sys;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -64,12 +66,13 @@ pub struct SystemView {
 pub trait Host: Send + Sync {
     /// Serves the database connections that arrive at `listener`, until it is dropped. They use
     /// `login`, or the worker's own if the job has no owner. `options` are startup settings that
-    /// the task cannot change.
+    /// the task cannot change. `is_used` is set before the first one is served.
     fn relay(
         &self,
         listener: tokio::net::UnixListener,
         login: Option<TaskLogin>,
         options: String,
+        is_used: Arc<AtomicBool>,
     ) -> BoxFuture<'static, ()>;
     /// The scheduler's database.
     fn database(&self) -> &str;

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use cli_console::TargetArgs;
 use cli_console::exit::written;
 use dbfs::posix::{Inode, Volume};
-use dbfs_mount::{Mount, Options, Unserved, Use};
+use dbfs_mount::{Mount, Observed, Options, Unserved, Use};
 use dbos_client::{Login, without_password};
 use dbos_cluster::daemon::in_new_session;
 use dbos_operation::service;
@@ -87,7 +87,8 @@ async fn mount_on_demand(args: &MountArgs, target: &TargetArgs, user: Option<&st
     let mount = unless_interrupted(mount, &mut interrupts).await?;
     let mount = mount.map_err(of_directory)?;
     let observed = mount.observed();
-    serve(mount, tree.volume, args, &mut interrupts).await?;
+    let served = serve(mount, tree.volume, args, &mut interrupts).await;
+    let has_lapsed_claim = observed.as_ref().is_some_and(Observed::has_lapsed_claim);
     let named = |(path, how)| match how {
         Use::LookedUp => (path, "lookup"),
         Use::Read => (path, "read"),
@@ -95,13 +96,14 @@ async fn mount_on_demand(args: &MountArgs, target: &TargetArgs, user: Option<&st
     };
     let paths = observed.and_then(|observed| observed.paths());
     let paths = paths.map(|paths| paths.into_iter().map(named).collect::<serde_json::Value>());
-    println!("{}", json!({"user": tree.user, "paths": paths}));
-    Ok(())
+    let report = json!({"user": tree.user, "paths": paths, "has_lapsed_claim": has_lapsed_claim});
+    println!("{report}");
+    served
 }
 
-/// Fails with 42883 unless the procedure exists that every write calls.
+/// Fails with 42883 unless the newest procedure exists that a write may call.
 const FIND_WRITE_CHECK: &str =
-    "SELECT count(name::regproc) FROM unnest(ARRAY['fs.check_history']) name";
+    "SELECT count(name::regproc) FROM unnest(ARRAY['fs.set_buffered_attributes']) name";
 
 /// What a mount shows.
 struct Tree {

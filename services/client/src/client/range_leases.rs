@@ -92,12 +92,16 @@ impl RangeLeases {
             .collect())
     }
 
-    /// Ends leases and claims. After an error they are recalled, or expire.
-    pub async fn give_back(&self, leases: &[LeaseId]) {
+    /// Ends leases and claims. After an error they are recalled, or expire. Returns true if all
+    /// have certainly lasted until now.
+    pub async fn give_back(&self, leases: &[LeaseId]) -> bool {
         let (holder, numbers) = self.named(leases);
-        if !numbers.is_empty() {
-            let _ = self.call("lease_renew", &[&holder, &numbers, &0_i32]).await;
+        if numbers.is_empty() {
+            return leases.is_empty();
         }
+        let rows = self.call("lease_renew", &[&holder, &numbers, &0_i32]).await;
+        let ended = rows.and_then(|rows| first_field::<Vec<i64>>(&rows));
+        ended.is_ok_and(|ended| ended.len() == leases.len())
     }
 
     /// Keeps readers out of the ranges that a lease has in `table`, until the claim is given back.

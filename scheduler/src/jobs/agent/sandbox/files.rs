@@ -134,7 +134,7 @@ impl Sandboxes {
             }
         }
         if let Some(server) = server {
-            let _ = server.stop().await;
+            let _ = server.stop(&mut String::new()).await;
         }
     }
 }
@@ -174,7 +174,8 @@ pub(super) struct Server {
 
 impl Server {
     /// A private server connects at its first request, is killed when it is dropped, and reports the
-    /// paths that were used.
+    /// paths that were used. That of a job writes back: nothing in its branch counts before the
+    /// merge, and the attempt can run again.
     pub async fn start(
         identity: &Identity,
         account: Option<&Account>,
@@ -190,6 +191,7 @@ impl Server {
         let mut command = command(&*identity.host, account, &endpoint.url)?;
         command
             .args(is_private.then_some("--print-inputs"))
+            .args((is_private && identity.job.is_some()).then_some("--write-back"))
             .kill_on_drop(is_private);
         let mut process = command.arg(directory).spawn()?;
         let mut output = BufReader::new(process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
@@ -220,18 +222,17 @@ impl Server {
         })
     }
 
-    /// Returns what the process prints at its end. It fails unless all writes are stored.
-    pub async fn stop(mut self) -> io::Result<String> {
+    /// Ends the process. Adds what it prints at its end to `printed`. Fails unless all writes are stored.
+    pub async fn stop(mut self, printed: &mut String) -> io::Result<()> {
         if let Some(pid) = self.process.id().and_then(|pid| Pid::from_raw(pid as i32)) {
             let _ = kill_process(pid, Signal::TERM);
         }
-        let mut printed = String::new();
         let ended = async {
-            self.output.read_to_string(&mut printed).await?;
+            self.output.read_to_string(printed).await?;
             self.process.wait().await
         };
         if matches!(timeout(STOP_TIMEOUT, ended).await, Ok(Ok(status)) if status.success()) {
-            return Ok(printed);
+            return Ok(());
         }
         let _ = self.process.kill().await;
         let cause = timeout(POLL, self.log).await.ok().and_then(Result::ok);

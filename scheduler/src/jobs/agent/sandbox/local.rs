@@ -64,7 +64,7 @@ impl LocalSandbox {
         };
         let access = Access::provide(&identity, None, sandbox, &mut start).await?;
         let (ended, output) = self.execute(start, capture).await?;
-        access.close().await?;
+        access.close().await.observed?;
         let status = match (ended.cause, ended.exit_code) {
             (Cause::NotStarted, _) => return Err(Error::other(ended.detail.unwrap_or_default())),
             (Cause::Exit, Some(code)) => code << 8,

@@ -51,6 +51,15 @@ pub struct Access {
     _system: Option<Arc<SystemCopy>>,
 }
 
+/// How the mount of an atomic attempt has ended.
+pub struct MountReport {
+    /// The paths that it has served, or an empty string if it had no request.
+    pub observed: io::Result<String>,
+    /// True if the task's SQL was not kept waiting for files that the mount had not stored yet. The
+    /// task may then have missed them, or have taken their names.
+    pub may_have_missed_files: bool,
+}
+
 /// The sandbox that the job asks for, or that a rule requires.
 pub fn wanted(
     launch: &Launch,
@@ -196,13 +205,20 @@ impl Access {
         self.files.directory().err()
     }
 
-    /// Ends the connections and a mount of its own. Returns the paths that the mount has served, or
-    /// an empty string if it had no request.
-    pub async fn close(self) -> io::Result<String> {
+    /// Ends the connections and a mount of its own.
+    pub async fn close(self) -> MountReport {
+        let has_used_sql = self.relay.is_used();
         drop(self.relay);
-        match self.server {
-            Some(server) => server.stop().await,
-            None => Ok(String::new()),
+        let mut printed = String::new();
+        let stopped = match self.server {
+            Some(server) => server.stop(&mut printed).await,
+            None => Ok(()),
+        };
+        let report = serde_json::from_str::<serde_json::Value>(&printed);
+        let has_lapsed = report.is_ok_and(|report| report["has_lapsed_claim"] == true);
+        MountReport {
+            may_have_missed_files: has_lapsed && (has_used_sql || stopped.is_err()),
+            observed: stopped.map(|()| printed),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::io::{self, Error};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::net::UnixListener;
 use tokio::task::JoinHandle;
@@ -79,6 +80,7 @@ pub struct Identity {
 pub struct Relay {
     path: PathBuf,
     task: JoinHandle<()>,
+    is_used: Arc<AtomicBool>,
 }
 
 impl Relay {
@@ -89,13 +91,16 @@ impl Relay {
         for (name, value) in [("login_job", &identity.job), ("branch", &identity.branch)] {
             options.extend(value.iter().map(|value| format!(" -c dbos.{name}={value}")));
         }
-        let serving =
-            identity
-                .host
-                .relay(UnixListener::bind(&path)?, identity.login.clone(), options);
+        let is_used = Arc::default();
+        let listener = UnixListener::bind(&path)?;
+        let login = identity.login.clone();
+        let serving = identity
+            .host
+            .relay(listener, login, options, Arc::clone(&is_used));
         let relay = Self {
             path,
             task: tokio::spawn(serving),
+            is_used,
         };
         // The task may be another Unix user. The directory keeps all others out.
         fs::set_permissions(&relay.path, Permissions::from_mode(0o666)).map(|()| relay)
@@ -103,6 +108,11 @@ impl Relay {
 
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// True once a client has connected.
+    pub fn is_used(&self) -> bool {
+        self.is_used.load(Ordering::SeqCst)
     }
 
     /// Where the attempt may have the socket of its health checks.

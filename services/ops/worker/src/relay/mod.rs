@@ -10,6 +10,7 @@ mod upstream;
 use std::collections::HashMap;
 use std::io::{self, Error};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -83,6 +84,7 @@ impl Host for SandboxHost {
         listener: UnixListener,
         login: Option<TaskLogin>,
         options: String,
+        is_used: Arc<AtomicBool>,
     ) -> BoxFuture<'static, ()> {
         let attempt = Arc::new(Attempt {
             host: self.clone(),
@@ -96,7 +98,10 @@ impl Host for SandboxHost {
                 tokio::select! {
                     Some(_) = connections.join_next() => {}
                     accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                        Ok((task, _)) => drop(connections.spawn(attempt.clone().serve(task))),
+                        Ok((task, _)) => {
+                            is_used.store(true, Ordering::SeqCst);
+                            connections.spawn(attempt.clone().serve(task));
+                        }
                         Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
                     },
                 }
