@@ -246,7 +246,11 @@ impl State {
         lock(&self.descriptors).insert(handle, Arc::new(descriptor));
         if let Some(node) = lock(&self.nodes).get_mut(&inode.number) {
             let cached = node.cached_version.replace(inode.version);
-            answer.set(FopenFlags::FOPEN_KEEP_CACHE, cached == Some(inode.version));
+            // Provenance must see the read of another program too. That of a job counts at its open.
+            let is_job = callers::current().is_some();
+            let hides_read = std::mem::replace(&mut node.is_cached_for_job, is_job) && !is_job;
+            let keeps = cached == Some(inode.version) && !hides_read;
+            answer.set(FopenFlags::FOPEN_KEEP_CACHE, keeps);
         }
         (handle, answer)
     }

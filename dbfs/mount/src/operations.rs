@@ -23,7 +23,6 @@ use crate::callers::acting;
 use crate::killable::killable;
 use crate::leased::{Outcome, Touched};
 use crate::reply::{statfs, stored_name};
-use crate::state::State;
 use crate::unserved::LateState;
 
 pub(crate) struct Operations(pub LateState);

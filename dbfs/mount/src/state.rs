@@ -77,6 +77,8 @@ pub(crate) struct Node {
     pub last: Inode,
     /// The version of the content that Linux may have cached.
     pub cached_version: Option<i64>,
+    /// True if a job has opened it last, and so may have filled that cache.
+    pub is_cached_for_job: bool,
     /// The inode's change time when Linux last got a name for it.
     changed_at_lookup: SystemTime,
     /// True if Linux may have cached an access control list.
@@ -102,8 +104,6 @@ impl State {
         // The mount of a sandbox has an owner, and its login names its only job.
         let callers = Arc::new(Callers::new(volume.clone(), options.owner.is_none()));
         let promises = Arc::<Promises>::default();
-        // The merge of a branch would not wait for a batch. That of a task follows its mount's end.
-        let writes_back = options.write_back && (!records_reads || options.observes);
         let state = Arc::new_cyclic(|shared| Self {
             shared: shared.clone(),
             top: top.number,
@@ -112,7 +112,7 @@ impl State {
             delegations: Delegations::default(),
             contents: Contents::new(callers.clone(), known.clone()),
             callers,
-            write_back: (writes_back && session.is_some()).then(WriteBack::default),
+            write_back: (options.write_back && session.is_some()).then(WriteBack::default),
             records_reads,
             owner: options.owner,
             observed: options.observes.then(Default::default),
@@ -155,6 +155,7 @@ impl State {
             lookups: 0,
             last: inode.clone(),
             cached_version: None,
+            is_cached_for_job: false,
             changed_at_lookup: inode.changed,
             has_had_xattrs: false,
         });

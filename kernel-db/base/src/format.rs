@@ -56,7 +56,7 @@ pub enum Format {
     AttachedChunks,
     /// A schema change that leaves out the version rows of some partitions.
     PartialVersionRows,
-    /// Claims in a branch, and `SnapshotTs::branch`.
+    /// Claims that only the readers in their branch wait for, and `SnapshotTs::branch`.
     BranchClaims,
 }
 

@@ -214,7 +214,9 @@ impl State {
     async fn take_claim(&self, directory: i64) -> Option<()> {
         let lease = lock(&self.known).live(directory)?.lease.id;
         let leases = self.leases.as_ref()?;
-        let claim = leases.claim(lease, "directory").await.ok()??;
+        // Nobody reads the branch of a task from outside before its mount has ended.
+        let is_local = self.observed.is_some();
+        let claim = leases.claim(lease, "directory", is_local).await.ok()??;
         let mut known = lock(&self.known);
         if known.pauses.is_surprise(claim.id) {
             return None;

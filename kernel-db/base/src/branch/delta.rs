@@ -43,16 +43,6 @@ pub fn is_branch_key(key: &[u8]) -> bool {
     table_of(key) == REGISTRY_ID || Lane::ALL.contains(&table_of(key))
 }
 
-/// The number of the branch whose delta has the key, if any, and the storage id of the key's table.
-pub fn branch_and_table(key: &[u8]) -> (Option<u32>, u32) {
-    let lane = table_of(key);
-    if !Lane::ALL.contains(&lane) {
-        return (None, lane);
-    }
-    let table = table_of(key.get(PREFIX_BYTES..).unwrap_or_default());
-    (Some((lane - FIRST_LANE) / 2), table)
-}
-
 /// Reverses [`Lane::key`].
 pub fn trunk_key(key: &Bytes) -> Bytes {
     key.slice(PREFIX_BYTES.min(key.len())..)
@@ -89,6 +79,13 @@ impl Space {
 impl Lane {
     /// The storage ids that lanes may have.
     pub const ALL: Range<u32> = FIRST_LANE..0x7fff_f000;
+
+    /// The number of its branch. None if this is the storage id of a table.
+    pub fn branch_number(self) -> Option<u32> {
+        Self::ALL
+            .contains(&self.0)
+            .then(|| (self.0 - FIRST_LANE) / 2)
+    }
 
     pub fn key_in(self, space: Space, key: &[u8]) -> Vec<u8> {
         [&self.0.to_be_bytes()[..], &[0, space as u8], key].concat()

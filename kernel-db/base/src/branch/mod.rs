@@ -29,7 +29,7 @@ mod taken_locks;
 use crate::error::Error;
 use crate::transaction::Slot;
 pub use changes::{Change, Changes, Pages};
-pub use delta::{Command, Lane, Space, Writer, branch_and_table, is_branch_key, row_of, trunk_key};
+pub use delta::{Command, Lane, Space, Writer, is_branch_key, row_of, trunk_key};
 pub use modes::{Mode, Modes};
 pub use store::BranchStore;
 pub use taken_locks::{LockKind, TakenLock};

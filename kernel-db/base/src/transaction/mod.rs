@@ -309,8 +309,14 @@ pub enum LeaseAsk {
     Ranges { holder: i64, length_us: u64 },
     /// `holder` extends the named leases. The length 0 gives them back.
     Renewal { holder: i64, length_us: u64 },
-    /// `holder` wants to keep readers out of the ranges that its lease has in a table.
-    Claim { holder: i64, lease: i64, table: u32 },
+    /// `holder` wants to keep readers out of the ranges that its lease has in a table. With
+    /// `is_local`, a claim in a branch lets readers elsewhere take their snapshots.
+    Claim {
+        holder: i64,
+        lease: i64,
+        table: u32,
+        is_local: bool,
+    },
     /// `holder` gives a lease back, and asks for one that is wanted back, until it has waited for `until_us`.
     Recalls {
         holder: i64,

@@ -14,15 +14,15 @@
 //! * A lease may cover ranges, and so the absence of rows. Its holder may **renew** it, unless it is wanted back.
 //! * A transaction may **keep** leases of its own client: it passes them, and the client updates its copy.
 //! * A **claim** is a short lease that keeps readers out too. Its holder has changes that it has not sent yet, and sends
-//!   them before it gives the claim back. A new leader does not know of claims. A claim in a branch delays only
-//!   the readers in that branch.
+//!   them before it gives the claim back. A new leader does not know of claims. A **local** claim in a branch delays
+//!   only the readers in that branch.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::locks::{Holder, Locks};
 use super::records::{beside_records, lease_key, recall_key};
 use crate::txn::messages::{LockMode, Span, TxnId};
-use kernel_base::branch::branch_and_table;
+use kernel_base::branch::Lane;
 use kernel_base::error::{Error, Result};
 use kernel_base::format::Format;
 use kernel_base::transaction::CLAIM_US;
@@ -56,7 +56,7 @@ struct Lease {
     keys: usize,
     until_us: u64,
     wanted: bool,
-    /// For a claim in a branch: the branch's number.
+    /// For a local claim: the branch's number.
     branch: Option<u32>,
 }
 
@@ -199,24 +199,23 @@ impl Leases {
         locks: &mut Locks,
         (holder, lease): (i64, i64),
         table: u32,
+        is_local: bool,
         now_us: u64,
     ) -> Option<i64> {
         let mut ranges = locks.leased_by(self.of_holder(holder, lease)?).to_vec();
-        ranges.retain(|range| branch_and_table(&range.from).1 == table);
-        let (branch, _) = branch_and_table(&ranges.first()?.from);
-        if branch.is_some() && !Format::BranchClaims.is_active() {
-            return None;
-        }
+        ranges.retain(|range| range.from.starts_with(&table.to_be_bytes()));
         let refuses = |other: &Holder| {
             self.of_holder(holder, other.txn.number as i64) != Some(other.txn)
                 || self.is_wanted(other.txn)
         };
-        if ranges.iter().any(|range| locks.any(range, refuses)) {
+        if ranges.is_empty() || ranges.iter().any(|range| locks.any(range, refuses)) {
             return None;
         }
         let number = self.next() as u64;
         self.granted += 1;
         self.add(number, holder, ranges.len(), end_of(CLAIM_US, now_us));
+        let is_local = is_local && Format::BranchClaims.is_active();
+        let branch = Lane(table).branch_number().filter(|_| is_local);
         self.leases.get_mut(&number)?.branch = branch;
         self.claims.insert((branch, number));
         for range in ranges {
@@ -234,8 +233,8 @@ impl Leases {
         !self.claims.is_empty()
     }
 
-    /// The numbers of the claims that a reader in `branch` waits for: those of the trunk, and
-    /// those of its branch.
+    /// The numbers of the claims that a reader in `branch` waits for: all but the local ones of
+    /// other branches.
     pub fn claims_for(&self, branch: Option<u32>) -> impl Iterator<Item = u64> {
         let places = std::iter::once(None).chain(branch.map(Some));
         let claims = places.flat_map(|place| self.claims.range((place, 0)..=(place, u64::MAX)));
@@ -375,27 +374,28 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_in_a_branch_delays_only_the_readers_in_that_branch() {
-        const TABLE: u32 = 9;
+    fn a_local_claim_delays_only_the_readers_in_its_branch() {
         let mut leases = Leases::default();
         let mut locks = Locks::default();
-        let branch = Branch {
-            number: 3,
-            ..Branch::default()
+        let mut claim = |holder: u8, number, is_local| {
+            let lane = Branch {
+                number,
+                ..Branch::default()
+            }
+            .services_lane();
+            let (from, to) = lane.range(&[holder, 0], &[holder, 1]);
+            let lease = leases.next();
+            let range = Span::range(from.into(), to.into());
+            leases.grant(&mut locks, holder.into(), vec![range], 1_000, 0);
+            let claim = leases.claim(&mut locks, (holder.into(), lease), lane.0, is_local, 0);
+            claim.unwrap() as u64
         };
-        let [from, to] = [1, 2].map(|byte| [&TABLE.to_be_bytes()[..], &[0, 0, byte]].concat());
-        let in_branch = branch.services_lane().range(&from, &to);
-        let [of_branch, of_trunk] =
-            [(5, in_branch), (6, (from, to))].map(|(holder, (from, to))| {
-                let lease = leases.next();
-                let range = Span::range(from.into(), to.into());
-                leases.grant(&mut locks, holder, vec![range], 1_000, 0);
-                leases.claim(&mut locks, (holder, lease), TABLE, 0).unwrap() as u64
-            });
+        let local = claim(5, 3, true);
+        let for_all = claim(6, 4, false);
         let awaited = |branch| Vec::from_iter(leases.claims_for(branch));
-        assert_eq!(awaited(None), [of_trunk]);
-        assert_eq!(awaited(Some(4)), [of_trunk]);
-        assert_eq!(awaited(Some(3)), [of_trunk, of_branch]);
+        assert_eq!(awaited(None), [for_all]);
+        assert_eq!(awaited(Some(4)), [for_all]);
+        assert_eq!(awaited(Some(3)), [for_all, local]);
         assert_eq!(leases.want_claims(None), [recall_span(6)]);
     }
 }

@@ -82,7 +82,7 @@ impl RangeLeases {
         let (grantor, (holder, numbers)) = (self.grantor(), self.named(leases));
         let until = Instant::now() + self.cache.lease;
         let args: Params<'_> = &[&holder, &numbers, &self.milliseconds()];
-        let renewed: Vec<i64> = first_field(&self.call("lease_renew", args).await?)?;
+        let renewed: Vec<i64> = first_field(&self.call("lease_renew", args, "").await?)?;
         let renewed: HashSet<LeaseId> = renewed.into_iter().map(|n| LeaseId(grantor, n)).collect();
         let lease = |id: &LeaseId| self.granted(id.0, id.1, until);
         Ok(leases
@@ -99,19 +99,32 @@ impl RangeLeases {
         if numbers.is_empty() {
             return leases.is_empty();
         }
-        let rows = self.call("lease_renew", &[&holder, &numbers, &0_i32]).await;
+        let rows = self
+            .call("lease_renew", &[&holder, &numbers, &0_i32], "")
+            .await;
         let ended = rows.and_then(|rows| first_field::<Vec<i64>>(&rows));
         ended.is_ok_and(|ended| ended.len() == leases.len())
     }
 
-    /// Keeps readers out of the ranges that a lease has in `table`, until the claim is given back.
-    pub async fn claim(&self, lease: LeaseId, table: &str) -> Result<Option<Lease>> {
+    /// Keeps readers out of the ranges that a lease has in `table`, until the claim is given back. With
+    /// `is_local`, a claim in a branch delays only the readers in that branch.
+    pub async fn claim(
+        &self,
+        lease: LeaseId,
+        table: &str,
+        is_local: bool,
+    ) -> Result<Option<Lease>> {
         let (holder, until) = (
             self.cache.holder(lease.0.partitions),
             Instant::now() + CLAIM,
         );
+        let ending = if is_local {
+            "::text::regclass, true"
+        } else {
+            "::text::regclass"
+        };
         let rows = self
-            .call("lease_claim", &[&holder, &lease.1, &table])
+            .call("lease_claim", &[&holder, &lease.1, &table], ending)
             .await?;
         let number: Option<i64> = first_field(&rows)?;
         Ok(number.map(|number| self.granted(lease.0, number, until)))
@@ -145,16 +158,11 @@ impl RangeLeases {
         i32::try_from(self.cache.lease.as_millis()).unwrap_or(i32::MAX)
     }
 
-    /// Calls a function of three arguments in the partition.
-    async fn call(&self, function: &str, args: Params<'_>) -> Result<Vec<Row>> {
+    /// Calls a function in the partition. The text `ending` follows its three parameters.
+    async fn call(&self, function: &str, args: Params<'_>, ending: &str) -> Result<Vec<Row>> {
         let [a, b, c] = [1, 2, 3].map(|n| self.anchor.params.len() + n);
-        let cast = if function == "lease_claim" {
-            "::text::regclass"
-        } else {
-            ""
-        };
         let sql = format!(
-            "SELECT {function}(${a}, ${b}, ${c}{cast}) FROM (SELECT count(*) FROM ({}) q) c",
+            "SELECT {function}(${a}, ${b}, ${c}{ending}) FROM (SELECT count(*) FROM ({}) q) c",
             self.anchor.sql
         );
         let keys: Vec<_> = self.anchor.params.iter().map(OwnedKey::borrowed).collect();

@@ -159,7 +159,12 @@ async fn readers_wait_for_a_claim_and_see_what_its_holder_then_writes() {
         "SELECT count(*) FROM t",
     ];
     for (n, count) in (3..).zip(counts) {
-        let claim = holder.leases.claim(lease.id, "t").await.unwrap().unwrap();
+        let claim = holder
+            .leases
+            .claim(lease.id, "t", false)
+            .await
+            .unwrap()
+            .unwrap();
         let recalled = async {
             let (wanted, _done) = holder.recall().await;
             assert_eq!(wanted, claim.id);
@@ -171,7 +176,14 @@ async fn readers_wait_for_a_claim_and_see_what_its_holder_then_writes() {
     // No claim is granted beside another client's lease.
     let foreign = "SELECT lease_reads(7, 10000) FROM t WHERE k = 1 AND g = 1 AND n = 1";
     holder.other.read(1_i64, foreign, &[]).await.unwrap();
-    assert!(holder.leases.claim(lease.id, "t").await.unwrap().is_none());
+    assert!(
+        holder
+            .leases
+            .claim(lease.id, "t", false)
+            .await
+            .unwrap()
+            .is_none()
+    );
 }
 
 #[tokio::test]

@@ -34,7 +34,7 @@ fn cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> (f64, f64) {
 }
 
 /// With the capture of `dbos up`.
-fn captured() -> Option<FileSystem> {
+pub fn captured() -> Option<FileSystem> {
     let system = durable()?;
     for (table, options) in [
         ("directory", "'write_data'"),
@@ -49,7 +49,7 @@ fn captured() -> Option<FileSystem> {
 }
 
 /// The bytes, the entries and the syncs of the node's log during `work`, divided by `count`.
-fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 3] {
+pub fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 3] {
     let names = [
         "dbos_log_written_bytes_total",
         "dbos_group_commit_index",

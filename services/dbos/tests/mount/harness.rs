@@ -76,6 +76,11 @@ impl FileSystem {
         self.run(&["put", "--force", text(local.path()), path]);
     }
 
+    /// Makes all files look as if they had not changed for an hour.
+    pub fn put_to_rest(&self) {
+        self.sql("UPDATE directory SET changed_at = now() - interval '1 hour'");
+    }
+
     /// Removes every file and directory, so that the next scenario finds an empty tree.
     #[track_caller]
     pub fn clear(&self) {

@@ -10,7 +10,7 @@ const MAPPED_WRITE: &str = "python3 -c 'import mmap, os; \
     m = mmap.mmap(os.open(\"mapped\", os.O_RDWR), 0); m[:1] = b\"y\"; m.flush()'";
 
 /// Each job's script, and its accesses.
-const JOBS: [(&str, &str); 10] = [
+const JOBS: [(&str, &str); 12] = [
     ("cat secret", "read /secret"),
     ("echo constant > plain", "write /plain"),
     // The mount has this content cached by now.
@@ -26,6 +26,9 @@ const JOBS: [(&str, &str); 10] = [
     ("sleep 5; cksum large", "read /large"),
     ("cksum large", "read /large"),
     ("dd if=/dev/zero of=direct bs=1M count=20", "write /direct"),
+    // A job's second small file brings no neighbours with it.
+    ("cat old-a old-b", "read /old-a; read /old-b"),
+    ("cat old-a", "read /old-a"),
 ];
 
 fn check(flags: &[&str]) {
@@ -35,7 +38,7 @@ fn check(flags: &[&str]) {
     let dbos = |args: &[&str]| succeed(system.cluster.command(args));
     dbos(&["up", "--no-dashboard"]);
     system.put("/large", &pattern(17 * MIB));
-    for path in ["/secret", "/old", "/mapped"] {
+    for path in ["/secret", "/old", "/mapped", "/old-a", "/old-b", "/old-c"] {
         system.put(path, b"x\n");
     }
     let mount = system.mount_with(flags);
@@ -45,6 +48,8 @@ fn check(flags: &[&str]) {
         succeed(run);
     }
     assert_eq!(read(mount.join("plain")), "constant\nx\n");
+    // Jobs have left this file in Linux's page cache.
+    assert_eq!(fs::read(mount.join("large")).unwrap().len(), 17 * MIB);
     fs::write(mount.join("own"), "text").unwrap();
 
     let accesses = |actor: &str| {
@@ -57,12 +62,15 @@ fn check(flags: &[&str]) {
     // Read events arrive a moment later.
     wait_until("the last accesses are recorded", || {
         let own = accesses("mount:%");
-        own.contains("/own") && own.contains("/plain") && !accesses("job:0/9").is_empty()
+        own.contains("/own")
+            && own.contains("/plain")
+            && own.contains("/large")
+            && !accesses("job:0/12").is_empty()
     });
     for (id, (script, expected)) in (1..).zip(JOBS) {
         assert_eq!(accesses(&format!("job:0/{id}")), expected, "{script}");
     }
-    assert_eq!(accesses("mount:%"), "read /plain; write /own");
+    assert_eq!(accesses("mount:%"), "read /large; read /plain; write /own");
     let path = |to: &str| {
         system.sql(&format!("SELECT target FROM provenance.leak('file:dbos:/secret', 'file:dbos:{to}') ORDER BY depth"))
     };

@@ -74,7 +74,7 @@ fn a_counter_under_flock_loses_no_increment(system: &FileSystem) {
 }
 
 /// A process that holds fcntl locks on one file, because such locks belong to a process.
-struct Locker {
+pub struct Locker {
     process: Child,
     responses: BufReader<ChildStdout>,
 }
@@ -93,7 +93,7 @@ for line in sys.stdin:
     except BlockingIOError:
         print('refused', flush=True)";
 
-    fn start(path: &Path) -> Self {
+    pub fn start(path: &Path) -> Self {
         let mut python = Command::new("python3");
         python.args(["-c", Self::SCRIPT]).arg(path);
         python.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -102,13 +102,17 @@ for line in sys.stdin:
         Self { process, responses }
     }
 
+    pub fn id(&self) -> u32 {
+        self.process.id()
+    }
+
     /// Sends `KIND START LENGTH`. The length 0 extends to any end of the file.
-    fn send(&mut self, request: &str) {
+    pub fn send(&mut self, request: &str) {
         writeln!(self.process.stdin.as_mut().unwrap(), "{request}").unwrap();
     }
 
     #[track_caller]
-    fn receive(&mut self) -> bool {
+    pub fn receive(&mut self) -> bool {
         let mut line = String::new();
         self.responses.read_line(&mut line).unwrap();
         assert!(!line.is_empty(), "the locking process failed");
@@ -116,7 +120,7 @@ for line in sys.stdin:
     }
 
     #[track_caller]
-    fn granted(&mut self, request: &str) -> bool {
+    pub fn granted(&mut self, request: &str) -> bool {
         self.send(request);
         self.receive()
     }

@@ -4,10 +4,14 @@
 //! With `CI=true` it fails instead.
 //! `make test-long` runs `suites` and `programs`.
 
+mod at_rest;
+mod atomic;
+mod attributes;
 mod caching;
 mod coherence;
 mod commands;
 mod costs;
+mod delegation;
 mod direct;
 mod failures;
 mod going_back;

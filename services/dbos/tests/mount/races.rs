@@ -20,7 +20,7 @@ use crate::harness::{
 const LENGTHS: [usize; 3] = [100, 300_000, LARGE];
 
 /// A mount bypasses the page cache only from Linux 6.6 on.
-fn with_direct_io() -> Option<FileSystem> {
+pub fn with_direct_io() -> Option<FileSystem> {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
     let numbers = release.split(|c: char| !c.is_ascii_digit()).take(2);
     if numbers
@@ -129,16 +129,18 @@ fn assert_written(found: &[u8], start: usize, versions: &[Vec<u8>]) {
     }
 }
 
-/// One writer and two readers on each mount.
-fn race(subject: &Subject, seed: u64, changes: usize) {
+/// Two readers on each mount. `writers` has the number of each writer's mount.
+fn race(subject: &Subject, seed: u64, changes: usize, writers: [u64; 2]) {
     let is_over = &AtomicBool::new(false);
     thread::scope(|scope| {
         let path = |number: u64| &subject.paths[number as usize % 2];
         let random = move |number: u64| Random(seed.wrapping_mul(8).wrapping_add(number));
         let readers = [0, 1, 2, 3].map(|number| {
             let (path, mut random) = (path(number), random(number));
+            // If the file is at rest, this descriptor uses the page cache.
+            let open = File::open(path).unwrap();
             scope.spawn(move || {
-                let (open, mut bytes) = (File::open(path).unwrap(), 0);
+                let mut bytes = 0;
                 while !is_over.load(Ordering::Relaxed) {
                     bytes += subject.read(path, &open, &mut random);
                 }
@@ -146,7 +148,7 @@ fn race(subject: &Subject, seed: u64, changes: usize) {
             })
         });
         let writers = [4, 5].map(|number| {
-            let (path, mut random) = (path(number), random(number));
+            let (path, mut random) = (path(writers[number as usize - 4]), random(number));
             scope.spawn(move || (0..changes).for_each(|_| subject.change(path, &mut random)))
         });
         let written = writers.map(|writer| writer.join().is_ok());
@@ -160,7 +162,7 @@ fn race(subject: &Subject, seed: u64, changes: usize) {
 }
 
 /// `changes` is the number of changes by each writer, for each of [`LENGTHS`].
-fn run(seeds: u64, changes: [usize; 3]) {
+fn run(seeds: u64, changes: [usize; 3], is_at_rest: bool) {
     let Some(system) = with_direct_io() else {
         return;
     };
@@ -169,7 +171,12 @@ fn run(seeds: u64, changes: [usize; 3]) {
     for seed in first..first + seeds {
         for (length, changes) in LENGTHS.into_iter().zip(changes) {
             println!("seed {seed}, length {length}");
-            race(&Subject::create([&a, &b], length), seed, changes);
+            let subject = Subject::create([&a, &b], length);
+            if is_at_rest {
+                system.put_to_rest();
+            }
+            // In every other round, the readers of the second mount meet only changes from afar.
+            race(&subject, seed, changes, [0, (seed + 1) % 2]);
         }
     }
     system.check();
@@ -177,13 +184,24 @@ fn run(seeds: u64, changes: [usize; 3]) {
 
 #[test]
 fn every_byte_read_was_written() {
-    run(1, [40, 15, 5]);
+    run(1, [40, 15, 5], false);
+}
+
+#[test]
+fn every_byte_read_from_the_page_cache_was_written() {
+    run(2, [30, 15, 3], true);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn long_every_byte_read_from_the_page_cache_was_written() {
+    run(6, [200, 100, 10], true);
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn long_every_byte_read_was_written() {
-    run(10, [500, 150, 15]);
+    run(10, [500, 150, 15], false);
 }
 
 #[test]

@@ -6,7 +6,9 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use crate::attributes::entries;
 use crate::caching::{REST, reads};
+use crate::costs::captured;
 use crate::harness::{FileSystem, Mount, succeed};
 
 const FILES: usize = 600;
@@ -19,10 +21,10 @@ fn statements(system: &FileSystem) -> f64 {
 }
 
 /// The FUSE requests and the statements of one operation.
-type Cost = [f64; 2];
+pub type Cost = [f64; 2];
 
 /// The cost of each of `count` operations. Heartbeats and renewals add a few per second.
-fn cost(system: &FileSystem, mount: &Mount, count: usize, work: impl FnOnce()) -> Cost {
+pub fn cost(system: &FileSystem, mount: &Mount, count: usize, work: impl FnOnce()) -> Cost {
     let before = (statements(system), reads(mount));
     work();
     let requests = (reads(mount) - before.1) as f64;
@@ -31,7 +33,7 @@ fn cost(system: &FileSystem, mount: &Mount, count: usize, work: impl FnOnce()) -
 
 /// A busy machine lets promises and leases run out, which only adds to a cost. Each operation must
 /// therefore keep its budget in one of a few rounds.
-fn assert_budgets<const N: usize>(budgets: [(&str, Cost); N], round: impl Fn() -> [Cost; N]) {
+pub fn assert_budgets<const N: usize>(budgets: [(&str, Cost); N], round: impl Fn() -> [Cost; N]) {
     let (mut is_kept, mut rounds) = ([false; N], Vec::new());
     while is_kept.contains(&false) {
         assert!(rounds.len() < 3, "{rounds:?} exceed {budgets:?}");
@@ -153,6 +155,30 @@ fn write_back_stores_many_files_with_one_statement() {
     });
     let stored = "SELECT count(*), sum(size) FROM directory WHERE parent = '/a/b/c'";
     assert_eq!(system.sql(stored), [format!("{FILES},{}", FILES * 4096)]);
+    system.check();
+}
+
+#[test]
+fn write_back_removes_a_tree_with_few_commits() {
+    const DIRECTORIES: usize = 60;
+    let Some(system) = captured() else {
+        return;
+    };
+    let mount = system.mount_with(&["--write-back"]);
+    for n in 0..DIRECTORIES {
+        fs::create_dir_all(mount.join(format!("t/{n}"))).unwrap();
+        fs::write(mount.join(format!("t/{n}/f")), "text").unwrap();
+    }
+    let root = File::open(mount.root()).unwrap();
+    root.sync_all().unwrap();
+    let start = Instant::now();
+    let each = entries(&system, DIRECTORIES, || {
+        fs::remove_dir_all(mount.join("t")).unwrap();
+        root.sync_all().unwrap();
+    });
+    let of_batches = start.elapsed().as_secs_f64() / 0.05 / DIRECTORIES as f64;
+    assert!(each - of_batches.min(0.7) < 0.2, "{each}");
+    assert_eq!(system.sql("SELECT count(*) FROM fs.files"), ["0"]);
     system.check();
 }
 

@@ -2,11 +2,14 @@
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::thread::sleep;
+use std::os::unix::fs::MetadataExt;
+use std::sync::mpsc;
+use std::thread::{self, sleep};
 use std::time::Duration;
 
 use rustix::io::Errno;
 use rustix::process::Signal;
+use testkit::wait_until;
 
 use crate::harness::{FileSystem, Mount, Transaction, assert_errno, names, read};
 use crate::tree;
@@ -226,5 +229,65 @@ fn a_paused_mount_unlinks_no_file_that_has_taken_the_name_meanwhile() {
 
     assert_errno(directory.sync_all(), Errno::IO);
     assert_eq!(names(mount.root()), ["f", "old"]);
+    system.check();
+}
+
+#[test]
+fn removed_directories_and_their_names_keep_their_order_in_a_batch() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let (own, other) = (mount(&system), system.mount());
+    for path in ["t/stored/inner", "t/reused", "t/replaced", "t/full"] {
+        fs::create_dir_all(own.join(path)).unwrap();
+        fs::write(own.join(path).join("f"), path).unwrap();
+    }
+    File::open(own.root()).unwrap().sync_all().unwrap();
+    fs::create_dir_all(own.join("t/new/inner")).unwrap();
+    for path in ["t/new", "t/stored", "t/reused", "t/replaced"] {
+        fs::remove_dir_all(own.join(path)).unwrap();
+    }
+    assert_errno(fs::remove_dir(own.join("t/full")), Errno::NOTEMPTY);
+    fs::write(own.join("t/replaced"), "a file").unwrap();
+    fs::create_dir(own.join("t/reused")).unwrap();
+    for view in [&own, &other] {
+        assert_eq!(names(view.join("t")), ["full", "replaced", "reused"]);
+        assert_eq!(fs::metadata(view.join("t")).unwrap().nlink(), 4);
+        assert!(names(view.join("t/reused")).is_empty());
+        assert_eq!(read(view.join("t/replaced")), "a file");
+    }
+    File::open(own.join("t")).unwrap().sync_all().unwrap();
+    system.check();
+}
+
+#[test]
+fn the_next_batch_is_filled_while_one_waits() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let own = mount(&system);
+    // A slow machine may let the claim run out, after which a change waits for the database.
+    let overlaps = |round: usize| {
+        let directory = own.join(round.to_string());
+        fs::create_dir(&directory).unwrap();
+        File::open(&directory).unwrap().sync_all().unwrap();
+        let lock = format!("SELECT 1 FROM directory WHERE name = '{round}' FOR SHARE");
+        let locking = Transaction::begin(&system, &lock);
+        let (sender, written) = mpsc::channel();
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                fs::write(directory.join("first"), "first").unwrap();
+                sleep(Duration::from_millis(100));
+                fs::write(directory.join("second"), "second").unwrap();
+                sender.send(read(directory.join("first"))).unwrap();
+            });
+            let first = written.recv_timeout(Duration::from_secs(2));
+            locking.commit();
+            first.is_ok_and(|first| first == "first")
+        })
+    };
+    let round = (0..5).find(|round| overlaps(*round)).unwrap();
+    let sizes = format!("SELECT size FROM directory WHERE parent = '/{round}' ORDER BY name");
+    wait_until("both files are stored", || system.sql(&sizes) == ["5", "6"]);
     system.check();
 }

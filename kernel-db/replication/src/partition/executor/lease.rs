@@ -101,10 +101,15 @@ impl<S: StateStore> Executor<S> {
                 holder,
                 lease,
                 table,
+                is_local,
             } => {
-                next.answer =
-                    self.leases
-                        .claim(&mut self.locks, (holder, lease), table, now.mono_us);
+                next.answer = self.leases.claim(
+                    &mut self.locks,
+                    (holder, lease),
+                    table,
+                    is_local,
+                    now.mono_us,
+                );
             }
             LeaseAsk::Recalls {
                 holder,

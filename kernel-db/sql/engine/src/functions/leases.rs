@@ -20,6 +20,7 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("lease_renew", &[Int8, NUMBERS, Int4], NUMBERS, lease_renew).volatile(),
     f("lease_keep", &[Int8, NUMBERS], Bool, lease_keep).volatile(),
     f("lease_claim", &[Int8, Int8, Regclass], Int8, lease_claim).volatile(),
+    f("lease_claim", &[Int8, Int8, Regclass, Bool], Int8, lease_claim).volatile(),
     f("lease_recalls", &[Int8, Int8, Float8], Int8, lease_recalls).volatile(),
 ];
 
@@ -106,13 +107,14 @@ fn lease_keep(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     Ok(Value::Bool(true))
 }
 
-/// `lease_claim(holder, lease, table)`: for a second, keeps readers out of the ranges that the lease has in the table. Returns the
+/// `lease_claim(holder, lease, table [, is_local])`: for a second, keeps readers out of the ranges that the lease has in the table. Returns the
 /// number of the claim, or NULL if another client has a lock or a lease there.
 fn lease_claim(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     let [
         Value::Int8(holder),
         Value::Int8(lease),
         Value::Reg { oid, .. },
+        is_local @ ..,
     ] = args
     else {
         return Err(mismatch(args));
@@ -126,16 +128,13 @@ fn lease_claim(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     let role = Caller::of(context).role();
     let changing = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
     catalog.require_of(role, table.secured(), changing)?;
-    let table = table.id;
-    let (holder, lease) = (*holder, *lease);
-    Ok(ask(
-        context,
-        LeaseAsk::Claim {
-            holder,
-            lease,
-            table,
-        },
-    ))
+    let claim = LeaseAsk::Claim {
+        holder: *holder,
+        lease: *lease,
+        table: table.id,
+        is_local: matches!(is_local, [Value::Bool(true)]),
+    };
+    Ok(ask(context, claim))
 }
 
 fn numbers_of(items: &[Value]) -> Result<Vec<i64>> {
