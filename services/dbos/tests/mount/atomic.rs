@@ -33,27 +33,19 @@ fn an_attempt_stores_many_files_with_one_commit_and_its_sql_sees_them() {
     let count = "SELECT count(*) FROM fs.files WHERE parent = '/many' AND size > 0";
     assert_eq!(system.sql(count), [FILES.to_string()]);
 
-    // A reader of one partition, of all partitions, and each kind of transaction.
+    // A reader of all partitions, and each kind of transaction. psql is connected beforehand, so
+    // that its query follows the close at once.
     let script = r#"
         count="SELECT count(*) FROM fs.files WHERE parent = '/d' AND size = 5"
         mkdir d
-        for begin in '' 'BEGIN;' 'BEGIN ISOLATION LEVEL SERIALIZABLE;' 'CREATE TEMP TABLE t AS '"$count;"; do
+        for query in "$count" "BEGIN; $count" "BEGIN ISOLATION LEVEL SERIALIZABLE; $count" \
+                     "WITH t AS (INSERT INTO seen $count RETURNING n) TABLE t"; do
             n=$((n + 1))
-            mkfifo /tmp/$n
-            dbos sql --csv < /tmp/$n | grep -x '[0-9]*' &
-            exec 3> /tmp/$n
-            echo 'SELECT;' >&3; sleep 0.3
-            echo text > d/$n
-            echo "$begin $count;" >&3
-            exec 3>&-; wait
+            psql -XqAt -c "\! echo text > d/$n" -c "$query"
         done
         echo last > d/last; dbos fs cat /d/last"#;
-    assert_eq!(
-        succeed(atomic(&system, script))
-            .replace("\n\n", "\n")
-            .trim(),
-        "1\n2\n3\n4\nlast"
-    );
+    system.sql("CREATE TABLE seen (n int8)");
+    assert_eq!(succeed(atomic(&system, script)), "1\n2\n3\n4\nlast\n");
     system.check();
 }
 
@@ -78,7 +70,10 @@ fn an_attempt_whose_sql_may_have_missed_a_file_runs_again() {
         output.status.success() && log.contains("may have missed"),
         "{log}"
     );
-    assert_eq!(system.run(&["ls", "/d"]), "f\n");
+    assert_eq!(
+        system.sql("SELECT path FROM fs.files ORDER BY 1"),
+        ["/d", "/d/f"]
+    );
     assert_eq!(system.run(&["cat", "/d/f"]), "attempt 2\n");
     system.check();
 }
