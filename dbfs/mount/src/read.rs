@@ -169,7 +169,7 @@ impl State {
             let data = self.read_stored(descriptor, offset, size).await?;
             let end = offset as i64 + data.len() as i64;
             let is_padded = is_for_pages && data.len() < size as usize;
-            if !is_padded || self.sizes.admit_short_read(ino, end, asked) {
+            if !is_padded || self.sizes.admit_short_read(ino, end, asked).await {
                 return Ok(data);
             }
         }

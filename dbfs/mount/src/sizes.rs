@@ -11,7 +11,7 @@
 //!   so this goes on until a request arrives that was sent after the change.
 //! * **A read ends below the size that Linux has.** Linux takes the new size from such a short read, unless
 //!   another reply overtakes it. If one may have, the mount holds all others back, and fails the read.
-//!   Linux then repeats it, because it was only reading ahead.
+//!   Linux then repeats it, because it was only reading ahead. Of several short reads, the lowest goes first.
 //! * **A program of this mount extends the file.** The mount drops the pages before it replies.
 //!
 //! A file that grows while no last page is cached delays nobody.
@@ -58,6 +58,19 @@ struct Size {
     replied: Instant,
     /// No reply has attributes before this time.
     closed_until: Instant,
+    /// No short read is answered before this time. Linux is repeating some, or is applying one.
+    short_reads_from: Instant,
+    /// The lowest end that a waiting short read has found.
+    lowest_end: i64,
+}
+
+/// What becomes of a short read.
+#[derive(Debug, PartialEq, Eq)]
+enum Turn {
+    Answer,
+    WaitUntil(Instant),
+    /// Linux might keep a larger size.
+    Refuse,
 }
 
 impl Size {
@@ -72,6 +85,8 @@ impl Size {
             padded: Some(now),
             replied: now,
             closed_until: now,
+            short_reads_from: now,
+            lowest_end: i64::MAX,
         }
     }
 
@@ -114,19 +129,31 @@ impl Size {
         self.replied = now;
     }
 
-    /// Notes the reply to a read that came at `asked`, and that has found the end of the file at `end`.
-    /// False if Linux might keep a larger size.
-    fn admit_short_read(&mut self, end: i64, asked: Instant, now: Instant) -> bool {
-        if end < self.highest {
-            if self.resizings > 0 || asked < self.replied + APPLY {
-                return false;
+    /// For a read that came at `asked`, and that has found the end of the file at `end`.
+    fn admit_short_read(&mut self, end: i64, asked: Instant, now: Instant) -> Turn {
+        let shrinks = end < self.highest;
+        // A lower read that waits will give Linux its size.
+        let follows = end > self.lowest_end && now < self.closed_until;
+        if shrinks && !follows && (self.resizings > 0 || asked < self.replied + APPLY) {
+            return Turn::Refuse;
+        } else if follows {
+            return Turn::WaitUntil(self.short_reads_from.max(now + APPLY / 5));
+        } else if now < self.short_reads_from {
+            if shrinks {
+                self.lowest_end = end;
+                self.closed_until = self.closed_until.max(self.short_reads_from + APPLY);
             }
+            return Turn::WaitUntil(self.short_reads_from);
+        }
+        if shrinks {
             self.highest = end;
             self.tell(end, now);
             self.closed_until = now + APPLY;
+            self.short_reads_from = now + APPLY;
         }
+        self.lowest_end = i64::MAX;
         self.padded = Some(now);
-        true
+        Turn::Answer
     }
 }
 
@@ -159,16 +186,23 @@ impl Sizes {
         self.with(ino, |known, now| known.admit(size, asked, now))?
     }
 
-    /// As [`Size::admit_short_read`].
-    pub fn admit_short_read(&self, ino: INodeNo, end: i64, asked: Instant) -> bool {
-        self.with(ino, |size, now| size.admit_short_read(end, asked, now)) != Some(false)
+    /// Waits for the turn of a short read. False if Linux might keep a larger size than `end`.
+    pub async fn admit_short_read(&self, ino: INodeNo, end: i64, asked: Instant) -> bool {
+        loop {
+            match self.with(ino, |size, now| size.admit_short_read(end, asked, now)) {
+                None | Some(Turn::Answer) => return true,
+                Some(Turn::Refuse) => return false,
+                Some(Turn::WaitUntil(time)) => sleep_until(time.into()).await,
+            }
+        }
     }
 
     /// Returns when a read that Linux sends next cannot be overtaken.
     pub async fn make_way(&self, ino: INodeNo) {
         let close = |size: &mut Size, now: Instant| {
             let quiet = size.replied + APPLY;
-            size.closed_until = quiet.max(now) + APPLY;
+            size.short_reads_from = quiet.max(now) + APPLY;
+            size.closed_until = size.short_reads_from + APPLY;
             (now < quiet).then_some(quiet)
         };
         while let Some(quiet) = self.with(ino, close).flatten() {
@@ -295,7 +329,7 @@ mod tests {
         // No last page is cached now, so the file may grow freely.
         assert_eq!(size.admit(30, at(6), at(6)), None);
         assert_eq!(size.admit(40, at(6), at(6)), None);
-        assert!(size.admit_short_read(40, at(6), at(6)));
+        assert_eq!(size.admit_short_read(40, at(6), at(6)), Turn::Answer);
         assert_eq!(size.admit(50, at(6), at(6)), Some(at(7)));
     }
 
@@ -303,9 +337,33 @@ mod tests {
     fn a_short_read_is_refused_if_another_reply_may_have_overtaken_it() {
         let start = Instant::now();
         let mut size = Size::new(10, start);
-        assert!(size.admit_short_read(10, start, start));
-        assert!(!size.admit_short_read(5, start, start + APPLY));
-        assert!(size.admit_short_read(5, start + APPLY, start + APPLY));
+        let later = start + APPLY;
+        assert_eq!(size.admit_short_read(10, start, start), Turn::Answer);
+        assert_eq!(size.admit_short_read(5, start, later), Turn::Refuse);
+        assert_eq!(size.admit_short_read(5, later, later), Turn::Answer);
         assert_eq!(size.highest, 5);
+    }
+
+    #[test]
+    fn of_the_reads_that_linux_repeats_the_lowest_goes_first() {
+        let start = Instant::now();
+        let at = |steps: u32| start + APPLY * steps;
+        let mut size = Size::new(9000, start);
+        size.short_reads_from = at(2);
+        assert_eq!(
+            size.admit_short_read(8192, at(1), at(1)),
+            Turn::WaitUntil(at(2))
+        );
+        assert_eq!(
+            size.admit_short_read(5, at(1), at(1)),
+            Turn::WaitUntil(at(2))
+        );
+        assert_ne!(size.admit_short_read(8192, at(1), at(2)), Turn::Answer);
+        assert_eq!(size.admit_short_read(5, at(1), at(2)), Turn::Answer);
+        assert_eq!(
+            size.admit_short_read(8192, at(1), at(2)),
+            Turn::WaitUntil(at(3))
+        );
+        assert_eq!(size.admit_short_read(8192, at(1), at(3)), Turn::Answer);
     }
 }

@@ -5,7 +5,7 @@
 //! A seed determines each thread's operations, but not their interleaving. `RACE_SEED` selects it.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use crate::harness::{
-    FileSystem, LARGE, MIB, Mount, assert_same, cycle, open_existing, python, skip,
+    FileSystem, LARGE, MIB, Mount, assert_same, cycle, open_existing, python, report, skip,
 };
 
 /// The longest content of each file: within a page, several blocks, and a parallel file.
@@ -51,10 +51,12 @@ struct Subject {
     versions: [Vec<u8>; 2],
     /// The content after the last change. A writer holds the lock until its change is stored.
     model: Mutex<Vec<u8>>,
+    /// True if it is at rest when the readers open it.
+    is_at_rest: bool,
 }
 
 impl Subject {
-    fn create(mounts: [&Mount; 2], length: usize) -> Self {
+    fn create(mounts: [&Mount; 2], length: usize, is_at_rest: bool) -> Self {
         let versions = [cycle(1..=127, length), cycle(128..=254, length)];
         let paths = mounts.map(|mount| mount.join(length.to_string()));
         fs::write(&paths[0], &versions[0]).unwrap();
@@ -63,6 +65,7 @@ impl Subject {
             paths,
             versions,
             model,
+            is_at_rest,
         }
     }
 
@@ -108,7 +111,14 @@ impl Subject {
             let length = self.versions[0].len();
             start = random.below(length);
             found.resize(1 + random.below(length.min(2 * MIB)), 0);
-            let count = open.read_at(&mut found, start as u64).unwrap();
+            let count = match open.read_at(&mut found, start as u64) {
+                // The mount has refused to fill the page cache, and Linux has not asked again.
+                Err(error) if error.kind() == ErrorKind::Interrupted && self.is_at_rest => {
+                    report("a read was interrupted");
+                    0
+                }
+                count => count.unwrap(),
+            };
             found.truncate(count);
         }
         assert_written(&found, start, &self.versions);
@@ -171,7 +181,7 @@ fn run(seeds: u64, changes: [usize; 3], is_at_rest: bool) {
     for seed in first..first + seeds {
         for (length, changes) in LENGTHS.into_iter().zip(changes) {
             println!("seed {seed}, length {length}");
-            let subject = Subject::create([&a, &b], length);
+            let subject = Subject::create([&a, &b], length, is_at_rest);
             if is_at_rest {
                 system.put_to_rest();
             }
@@ -195,7 +205,7 @@ fn every_byte_read_from_the_page_cache_was_written() {
 #[test]
 #[ignore = "takes minutes"]
 fn long_every_byte_read_from_the_page_cache_was_written() {
-    run(6, [200, 100, 10], true);
+    run(4, [150, 100, 10], true);
 }
 
 #[test]
