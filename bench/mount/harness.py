@@ -1,4 +1,4 @@
-"""What the two programs share: their paths, their private namespaces and their exit codes."""
+"""What the programs share: their paths, their private namespaces and their exit codes."""
 
 import argparse
 import os
@@ -11,7 +11,8 @@ from pathlib import Path
 
 from systems import BenchError, Programs, System, run
 
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).resolve().parents[2] / "target"))
+REPOSITORY = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPOSITORY / "target"))
 NAMESPACES = ("--net", "--mount", "--pid", "--mount-proc", "--kill-child")
 # EX_UNAVAILABLE of sysexits.h. paper-repro reports it as "not installed".
 EXIT_MISSING = 69

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the speed of `dbos fs mount` with MooseFS, SeaweedFS and the local file system.
+"""Compares the speed of `dbos fs mount` with MooseFS, SeaweedFS, bindfs and the local file system.
 
 Each round gives every system one turn on new servers, and every other round runs in reverse order.
 A result is the median of the rounds, with their range. A ratio divides the rate of dbos by the

@@ -5,10 +5,13 @@ provides a private network namespace, so the ports are free and no server can re
 """
 
 import os
+import re
 import shutil
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+import urllib.request
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
@@ -16,6 +19,8 @@ from typing import Self
 # MooseFS refuses addresses in 127.0.0.0/8. The namespace's loopback device also gets this one.
 MOOSEFS_ADDRESS = "10.0.0.1"
 TIMEOUT_S = 120
+# A node serves its metrics this many ports above SQL.
+METRICS_OFFSET = 150
 
 Word = str | Path
 
@@ -161,6 +166,19 @@ class System:
         for number in numbers:
             (self.root / f"directory/entry-{number}").touch()
 
+    def remount(self) -> None:
+        self.unmount()
+        self.mount()
+
+    @contextmanager
+    def tuned_for_repeated_reads(self) -> Iterator[None]:
+        """Applies settings that make repeated reads faster, but other loads slower."""
+        yield
+
+    def log_entries(self) -> int | None:
+        """The entries that the system's replicated logs have committed, if it has any."""
+        return None
+
     def drop_caches(self) -> None:
         """Restarts the client, and evicts the server's files from the page cache.
 
@@ -196,6 +214,45 @@ class Local(System):
 
     def unmount(self) -> None:
         pass
+
+
+class Bindfs(System):
+    """Passes each call through FUSE to the local file system. It cannot sync a directory."""
+
+    keeps_pages = False
+
+    @staticmethod
+    def program() -> str | None:
+        """`scripts/build/peers.sh` unpacks it into the folder that `DBOS_PEERS` names."""
+        peers = os.environ.get("DBOS_PEERS")
+        return shutil.which("bindfs", path=f"{peers}/usr/bin" if peers else None)
+
+    @classmethod
+    def lacks(cls, programs: Programs) -> str | None:
+        return super().lacks(programs) if cls.program() else "bindfs: run scripts/build/peers.sh"
+
+    def start(self) -> None:
+        if peers := os.environ.get("DBOS_PEERS"):
+            folders = Path(peers).glob("**/lib/*-linux-gnu")
+            self.env["LD_LIBRARY_PATH"] = os.pathsep.join(map(str, folders))
+
+    def mount_command(self) -> list[Word]:
+        program = self.program() or "bindfs"
+        words: list[Word] = [program, "-f", "--multithreaded", self.data, self.root]
+        if "version 2." in run(program, "--fuse-version", env=self.env):
+            words += ["-o", "big_writes"]
+        if self.keeps_pages:
+            words += ["-o", "auto_cache"]
+        return words
+
+    @contextmanager
+    def tuned_for_repeated_reads(self) -> Iterator[None]:
+        """Linux keeps a file's pages from one open to the next, unless the file has changed."""
+        self.keeps_pages = True
+        self.remount()
+        yield
+        self.keeps_pages = False
+        self.remount()
 
 
 class Dbos(System):
@@ -244,9 +301,40 @@ class DbosWriteBack(Dbos):
 class DbosUp(Dbos):
     """The default `dbos up`: three nodes, three replicas, workers and capture of provenance."""
 
+    nodes = 3
+
     def start(self) -> None:
         self.env["XDG_DATA_HOME"] = str(self.data)
         self.dbos("up", "--port", str(self.port))
+
+    def log_entries(self) -> int:
+        """An entry counts once, however many replicas have it."""
+        committed: dict[str, int] = {}
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for node in range(self.nodes):
+            url = f"http://127.0.0.1:{self.port + METRICS_OFFSET + node}/metrics"
+            with direct.open(url, timeout=TIMEOUT_S) as response:
+                metrics = response.read().decode()
+            for group, index in re.findall(r"(?m)^dbos_group_commit_index\{(.*)\} (.*)$", metrics):
+                committed[group] = max(committed.get(group, 0), int(float(index)))
+        if not committed:
+            raise BenchError("no node reports a commit index")
+        return sum(committed.values())
+
+
+class WriteBackMount(System):
+    """A second mount of a running cluster, with `--write-back`."""
+
+    def __init__(self, cluster: DbosUp) -> None:
+        super().__init__(cluster.programs, cluster.folder / "write-back", cluster.port)
+        self.cluster = cluster
+        self.env = cluster.env
+
+    def mount_command(self) -> list[Word]:
+        return [self.programs.dbos, "fs", "mount", self.root, "--write-back"]
+
+    def log_entries(self) -> int:
+        return self.cluster.log_entries()
 
 
 class MooseFs(System):
@@ -357,5 +445,6 @@ SYSTEMS: dict[str, type[System]] = {
     "moosefs": MooseFs,
     "moosefs-unsynced": MooseFsUnsynced,
     "seaweedfs": SeaweedFs,
+    "bindfs": Bindfs,
     "local": Local,
 }

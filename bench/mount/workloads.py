@@ -15,9 +15,14 @@ from systems import BenchError, System, run
 
 MIB = 1 << 20
 SMALL_FILE = random.Random(0).randbytes(4096)
-FILES_PER_FOLDER = 25
+# On average.
+FILES_PER_FOLDER = 12
+DEPTH_MAX = 4
+WORDS_PER_LINE = 6
 CACHED_PASSES = 5
 FILL_BATCH = 10_000
+# Programs run without the locale and the configuration of the user or the machine.
+PLAIN_ENV = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}
 
 Rates = dict[str, float]
 
@@ -77,18 +82,40 @@ def small_files(system: System, count: int) -> Rates:
 
 
 def write_source_archive(path: Path, count: int) -> None:
-    """Writes a tar file of `count` text files in two levels of folders. The median has 5 KB."""
+    """Writes a tar file of `count` text files, in folders of varying sizes up to four levels deep.
+
+    The median file has 5 KB, and one in twenty is executable. As in a release's archive, root owns
+    all entries, and each folder precedes its files.
+    """
     generator = random.Random(0)
     words = [generator.randbytes(generator.randint(1, 5)).hex() for _ in range(2000)]
+
+    def line() -> str:
+        return " ".join(generator.choices(words, k=WORDS_PER_LINE)) + "\n"
+
+    def member(name: str, mode: int) -> tarfile.TarInfo:
+        entry = tarfile.TarInfo("/".join([*folders, name]))
+        entry.mode = mode
+        entry.mtime = 1_700_000_000 + generator.randrange(10_000_000)
+        return entry
+
+    folders: list[str] = []
     with tarfile.open(path, "w", format=tarfile.GNU_FORMAT) as archive:
         for number in range(count):
-            folder = number // FILES_PER_FOLDER
-            length = min(int(generator.lognormvariate(6.6, 1.1)), 50_000)
-            content = " ".join(generator.choices(words, k=length)).encode()
-            member = tarfile.TarInfo(f"part-{folder // 10}/module-{folder}/file-{number}.c")
-            member.size = len(content)
-            member.mtime = 1_700_000_000
-            archive.addfile(member, io.BytesIO(content))
+            if generator.random() < 1 / FILES_PER_FOLDER:
+                del folders[generator.randrange(DEPTH_MAX) :]
+                folder = member(f"module-{number}", 0o755)
+                folder.type = tarfile.DIRTYPE
+                archive.addfile(folder)
+                folders.append(f"module-{number}")
+            lines = min(int(generator.lognormvariate(4.7, 1.1)), 8000)
+            content = "".join(line() for _ in range(lines)).encode()
+            if generator.random() < 1 / 20:
+                file = member(f"script-{number}.sh", 0o755)
+            else:
+                file = member(f"file-{number}.c", 0o644)
+            file.size = len(content)
+            archive.addfile(file, io.BytesIO(content))
 
 
 def unpack(system: System, archive: Path, count: int) -> Rates:
@@ -104,9 +131,7 @@ def unpack(system: System, archive: Path, count: int) -> Rates:
 
 
 def git(tree: Path, *args: str) -> str:
-    """Runs git without the configuration of the user or the machine."""
-    env = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}
-    return run("git", "-C", tree, *args, env=env)
+    return run("git", "-C", tree, *args, env=PLAIN_ENV)
 
 
 def commit_archive(archive: Path, tree: Path) -> None:
@@ -194,8 +219,7 @@ def directory(system: System, entries: int, count: int, turn: int) -> Rates:
     """Looks up random entries through a new client, and creates entries between them."""
     numbers = random.Random(turn).sample(range(entries), min(count, entries))
     paths = [f"{system.root}/directory/entry-{number}" for number in numbers]
-    system.unmount()
-    system.mount()
+    system.remount()
     return {
         "lookup, files/s": rate(os.stat, paths),
         "create, files/s": rate(create, [f"{path}-{turn}" for path in paths]),

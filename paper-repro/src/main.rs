@@ -373,7 +373,8 @@ fn write(
         let is_named = args.only.iter().any(|name| name == shown.figure.name);
         // The rows of a feature's cost have no head.
         let table = shown.view.table.as_ref().filter(|of| !of.head.is_empty());
-        if let Some(table) = table.filter(|_| is_named) {
+        let tables = table.into_iter().chain(&shown.view.further_tables);
+        for table in tables.filter(|_| is_named) {
             println!("{}:\n\n{}", shown.figure.name, report::table(table));
         }
         if let Some(ratios) = &shown.against_base {

@@ -79,6 +79,8 @@ pub enum System {
     Cached(Durability),
     /// Servers behind shaped links.
     Linked(Linked),
+    /// Servers that a program of `bench/mount` runs and measures; see [`Systems::request`].
+    Driven(driver::Driven),
     /// System calls with fsync, on the mounted file system.
     Mount(Mount),
     Postgres,
@@ -327,6 +329,7 @@ struct Up {
     target: Target,
     cluster: Option<Cluster>,
     testbed: Option<linked::Testbed>,
+    session: Option<driver::Session>,
     used: u64,
     prepared: bool,
     paused: bool,
@@ -338,6 +341,7 @@ impl Up {
             target,
             cluster,
             testbed: None,
+            session: None,
             used: 0,
             prepared: false,
             paused: false,
@@ -514,6 +518,7 @@ impl Systems {
                 return Ok(Up::new(target, Some(cluster)));
             }
             System::Linked(linked) => return self.start_linked(*linked),
+            System::Driven(driven) => return self.start_driven(driven),
             System::Mount(mount) => return self.start_mount(*mount),
             System::Postgres => {
                 local_postgres::find_bin().map_err(|e| NotInstalled(e.to_string()))?;

@@ -10,7 +10,7 @@ const INCOMPLETE: &str = "Not measured yet";
 /// The figures that are rows of the table of costs, and have no plot.
 const COSTS: usize = 16;
 /// Peers that a machine may lack, as their series are named. Mounts and links need rights.
-const MAY_LACK: [&str; 10] = [
+const MAY_LACK: [&str; 12] = [
     "Redis",
     "NATS",
     "etcd",
@@ -21,6 +21,8 @@ const MAY_LACK: [&str; 10] = [
     "MooseFS",
     "SeaweedFS",
     "local file system",
+    "local process",
+    "commands",
 ];
 
 fn paper_repro(args: &[&str]) -> Output {
@@ -187,7 +189,7 @@ fn every_large_statement_runs_beside_its_probes_on_both_systems() {
 }
 
 #[test]
-fn every_everyday_load_runs_on_both_layouts_and_on_both_peers() {
+fn every_everyday_load_runs_on_dbos_and_on_its_peers() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().to_str().unwrap();
     let dbos = Path::new(env!("CARGO_BIN_EXE_paper-repro")).with_file_name("dbos");
@@ -201,6 +203,19 @@ fn every_everyday_load_runs_on_both_layouts_and_on_both_peers() {
     let speeds: Vec<usize> = rows.map(|row| row.matches('×').count()).collect();
     // Each load has a row for each peer. The restart comes last, and has one layout.
     assert_eq!(speeds, [&[2; 22][..], &[1; 2]].concat(), "{printed}");
+    // The files and the commands need root.
+    let csv = std::fs::read_to_string(folder.path().join("csv/everyday.csv")).unwrap();
+    for (name, row) in [
+        ("DBOS mount", "| tar x | default |"),
+        (
+            "DBOS mount, atomic task",
+            "| git clone | whole atomic job |",
+        ),
+        ("DBOS commands", "| dbos fs cat |"),
+    ] {
+        let (count, ..) = series(&csv)[name];
+        assert_eq!(printed.contains(row), count > 0, "{printed}");
+    }
     let headlines = std::fs::read_to_string(folder.path().join("headlines.md")).unwrap();
     assert!(headlines.contains("The worst case is"), "{headlines}");
 

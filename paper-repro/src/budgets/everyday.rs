@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::node::{FIRST_SCAN, wakeups};
 use super::{Args, IDLE, SETTLE};
-use crate::everyday::{Database, Layout, Length, Load, Size, loads};
+use crate::everyday::{Database, Layout, Load, Size, loads};
 use crate::figures::number;
 use crate::metrics::{self, SYNCS};
 use crate::programs::Programs;
@@ -21,7 +21,7 @@ use crate::systems::{Cluster, System, Systems};
 
 const PARTITIONS: u32 = 4;
 const SIZE: Size = Size {
-    length: Length::Transactions(1000),
+    transactions: 1000,
     branches: 1,
     initialised_branches: 1,
     items: 200,

@@ -9,6 +9,7 @@ pub const ATTRIBUTES_QUERY: &str = "SELECT attname, atttypid, attnotnull FROM pg
 
 pub const INSERT_SERIAL: Load = Load {
     label: "INSERT, serial key",
+    transactions: 500,
     tables: Tables::Application,
     work: Work::Script(&[INSERT]),
     growth: Some(Growth::one("SELECT count(*) FROM event")),
@@ -17,6 +18,7 @@ pub const INSERT_SERIAL: Load = Load {
 
 pub const INSERT_UNIQUE: Load = Load {
     label: "INSERT, unique column",
+    transactions: 300,
     work: Work::Script(&[
         r"\set n random(1, 1000000000000000000)",
         "INSERT INTO member (email, name) VALUES (':n@example.com', 'a new member');",
@@ -27,6 +29,7 @@ pub const INSERT_UNIQUE: Load = Load {
 
 pub const INSERT_FOREIGN: Load = Load {
     label: "INSERT, foreign key",
+    transactions: 300,
     work: Work::Script(&[
         r"\set n random(1, 1000)",
         "INSERT INTO reply (account_id, body) VALUES (:n, 'a short reply');",
@@ -37,6 +40,7 @@ pub const INSERT_FOREIGN: Load = Load {
 
 pub const PGBENCH_1: Load = Load {
     label: "pgbench, 1 client",
+    transactions: 250,
     tables: Tables::Pgbench,
     work: Work::BuiltIn { clients: 1 },
     growth: Some(Growth::one("SELECT count(*) FROM pgbench_history")),
@@ -47,12 +51,14 @@ pub const PGBENCH_1: Load = Load {
 
 pub const PGBENCH_8: Load = Load {
     label: "pgbench, 8 clients",
+    transactions: 80,
     work: Work::BuiltIn { clients: 8 },
     ..PGBENCH_1
 };
 
 pub const JOIN: Load = Load {
     label: "newest 20 rows, joined",
+    transactions: 1200,
     tables: Tables::Application,
     work: Work::Script(&[
         "SELECT * FROM post p JOIN account a ON a.id = p.account_id ORDER BY p.at DESC LIMIT 20;",
@@ -68,6 +74,7 @@ pub const JOIN: Load = Load {
 
 pub const ATTRIBUTES: Load = Load {
     label: "pg_attribute, one table",
+    transactions: 3000,
     tables: Tables::Items,
     work: Work::Script(&[r"\set n random(1, :items)", ATTRIBUTES_QUERY]),
     growth: None,
@@ -78,6 +85,7 @@ pub const ATTRIBUTES: Load = Load {
 
 pub const TEMPORARY_TABLE: Load = Load {
     label: "temporary table",
+    transactions: 120,
     tables: Tables::Application,
     work: Work::Script(&[
         "CREATE TEMPORARY TABLE scratch (id int PRIMARY KEY, note text);",
@@ -89,6 +97,7 @@ pub const TEMPORARY_TABLE: Load = Load {
 
 pub const MIGRATIONS_BEGIN: Load = Load {
     label: "migration, with BEGIN",
+    transactions: 0,
     tables: Tables::None,
     work: Work::Migrations { begin: true },
     // A table, its sequence and two indexes.
@@ -107,6 +116,7 @@ pub const MIGRATIONS: Load = Load {
 
 pub const INITIALISE: Load = Load {
     label: "pgbench -i",
+    transactions: 0,
     tables: Tables::None,
     work: Work::Initialise,
     growth: None,

@@ -21,19 +21,12 @@ const ITEM: &str = include_str!("sql/item.sql");
 const MIGRATION: &str = include_str!("sql/migration.sql");
 const EMPTY_DATABASE: &str = "everyday_empty";
 /// They fill the server's caches of plans and of the catalogue.
-const WARM_UP: Length = Length::Transactions(20);
-
-/// How long pgbench runs.
-#[derive(Clone, Copy)]
-pub enum Length {
-    Seconds(u64),
-    /// Of each client.
-    Transactions(u32),
-}
+const WARM_UP_TRANSACTIONS: u32 = 20;
 
 #[derive(Clone, Copy)]
 pub struct Size {
-    pub length: Length,
+    /// Of each client of pgbench.
+    pub transactions: u32,
     /// pgbench's scale for its transactions.
     pub branches: u32,
     /// pgbench's scale for the load `pgbench -i`.
@@ -84,6 +77,8 @@ impl Growth {
 #[derive(Clone, Copy)]
 pub struct Load {
     pub label: &'static str,
+    /// Each client of pgbench needs about a third of a second for this many transactions.
+    pub transactions: u32,
     tables: Tables,
     work: Work,
     growth: Option<Growth>,
@@ -99,7 +94,7 @@ pub struct Timed {
 }
 
 impl Load {
-    /// Whether pgbench repeats it for [`Size::length`].
+    /// Whether pgbench repeats it for [`Size::transactions`].
     pub fn is_repeated(&self) -> bool {
         self.tables != Tables::None
     }
@@ -124,8 +119,11 @@ impl Load {
         let database = self.open(initial, layout)?;
         create_tables(&database, self.tables, size).context("in the setup")?;
         if self.is_repeated() {
-            let length = WARM_UP;
-            self.run(&database, Size { length, ..size })?;
+            let warm_up = Size {
+                transactions: WARM_UP_TRANSACTIONS,
+                ..size
+            };
+            self.run(&database, warm_up)?;
         }
         Ok(database)
     }
@@ -163,10 +161,7 @@ impl Load {
 
     pub fn run(&self, database: &Database, size: Size) -> anyhow::Result<Timed> {
         let url = &database.socket_url();
-        let length = match size.length {
-            Length::Seconds(seconds) => format!("--time={seconds}"),
-            Length::Transactions(count) => format!("--transactions={count}"),
-        };
+        let length = format!("--transactions={}", size.transactions);
         match self.work {
             Work::Script(lines) => {
                 let file = tempfile::NamedTempFile::new()?;

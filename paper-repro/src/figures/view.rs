@@ -16,6 +16,8 @@ pub struct View {
     pub panels: Vec<Panel>,
     pub checks: Vec<Check>,
     pub table: Option<Table>,
+    /// For loads whose results need other columns than `table` has.
+    pub further_tables: Vec<Table>,
 }
 
 pub struct Table {

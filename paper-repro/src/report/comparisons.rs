@@ -49,7 +49,7 @@ fn section(page: &mut Page, shown: &Shown<'_>) {
         page.paragraph(format!("**Result.** {summary}"));
     }
     shown.show(page);
-    if let Some(table) = &shown.view.table {
+    for table in shown.view.table.iter().chain(&shown.view.further_tables) {
         page.table(table);
     }
 }

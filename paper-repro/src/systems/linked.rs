@@ -5,23 +5,19 @@
 //! the namespace of the hosts' bridge for the length of a run.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Seek, Write};
 use std::os::fd::AsFd;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, ChildStdout, Stdio};
-use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use bench::Target;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde::Deserialize;
 
-use super::{Durability, System, Systems, Up, driver};
+use super::driver::Session;
+use super::{Durability, System, Systems, Up};
 
 /// The paper's hosts have 25 Gbit/s and 40 cores.
 pub const BITS_PER_S_AND_CORE: u64 = 25_000_000_000 / 40;
-const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Server {
@@ -52,9 +48,7 @@ enum Ready {
 }
 
 pub(super) struct Testbed {
-    child: Child,
-    stdout: BufReader<ChildStdout>,
-    stderr: File,
+    session: Session,
     bits_per_s: u64,
 }
 
@@ -73,47 +67,15 @@ impl Testbed {
             let own = (cores / linked.hosts_max as usize).max(1);
             command.arg(format!("--cores={own}"));
         }
-        let stderr = tempfile::tempfile()?;
-        command.stdin(Stdio::piped()).stderr(stderr.try_clone()?);
-        // The first Ctrl-C lets the current run finish, so it must not reach the servers.
-        let mut child = driver::spawn(command.process_group(0))?;
-        let stdout = child.stdout.take().context("the testbed has no pipe")?;
         Ok(Self {
-            child,
-            stdout: BufReader::new(stdout),
-            stderr,
+            session: Session::start(&mut command)?,
             bits_per_s: link_bits_per_s(cores, linked.hosts_max),
         })
     }
 
-    /// The next line, or the error with which the testbed has ended.
-    fn line(&mut self) -> anyhow::Result<String> {
-        let mut line = String::new();
-        if self.stdout.read_line(&mut line)? > 0 {
-            return Ok(line);
-        }
-        let (status, mut stderr) = (self.child.wait()?, Vec::new());
-        self.stderr.rewind()?;
-        self.stderr.read_to_end(&mut stderr)?;
-        Err(driver::failure(status, &stderr))
-    }
-
     /// A path below the testbed's folder in /proc.
     fn path(&self, path: &str) -> PathBuf {
-        format!("/proc/{}/{path}", self.child.id()).into()
-    }
-}
-
-impl Drop for Testbed {
-    fn drop(&mut self) {
-        drop(self.child.stdin.take());
-        let start = Instant::now();
-        while matches!(self.child.try_wait(), Ok(None)) && start.elapsed() < STOP_TIMEOUT {
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        // The namespaces end with this process.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        format!("/proc/{}/{path}", self.session.pid()).into()
     }
 }
 
@@ -135,7 +97,7 @@ fn join(namespace: &File) -> rustix::io::Result<()> {
 impl Systems {
     pub(super) fn start_linked(&self, linked: Linked) -> anyhow::Result<Up> {
         let mut testbed = Testbed::start(self, linked)?;
-        let mut target = match serde_json::from_str(&testbed.line()?)? {
+        let mut target = match serde_json::from_str(&testbed.session.line()?)? {
             Ready::Url(url) => {
                 let mut target = Target::url(&url);
                 target.durability = Some(Durability::Memory.name().into());
@@ -161,13 +123,8 @@ impl Systems {
         let Some(testbed) = &mut self.ensure(system)?.testbed else {
             return Ok(());
         };
-        let stdin = testbed.child.stdin.as_mut();
-        writeln!(
-            stdin.context("the testbed has ended")?,
-            "{}",
-            testbed.bits_per_s
-        )?;
-        testbed.line().map(drop)
+        let rate = testbed.bits_per_s.to_string();
+        testbed.session.request(&rate).map(drop)
     }
 
     /// Moves this thread, and the threads that it starts, to the system's network, if it has one.

@@ -1,8 +1,9 @@
 //! What users do every day, on the default `dbos up`: the time of one operation, beside its peers.
 //!
-//! A load's index is its x. Each load brings its own series, so one of another kind may have other
-//! peers. The view divides every series that is not ours by ours.
+//! A load's index is its x. The loads of SQL come first, and have PostgreSQL as their peer. The
+//! loads of [`programs`] follow, with peers of their own. The view divides a peer's time by ours.
 
+mod programs;
 mod restart;
 mod view;
 
@@ -13,7 +14,7 @@ use bench::peers::NotInstalled;
 
 use super::{BEYOND, Figure, Plan, runs};
 use crate::action::{Outcome, block_on};
-use crate::everyday::{Database, Layout, Length, Load, Size, Timed, loads};
+use crate::everyday::{Database, Layout, Load, Size, Timed, loads};
 use crate::plan::Point;
 use crate::scale::Scale;
 use crate::systems::{STANDBYS, System, Systems};
@@ -28,11 +29,13 @@ const STANDBY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub const FIGURE: Figure = Figure {
     name: "everyday",
-    title: "Everyday statements, against PostgreSQL",
+    title: "Everyday statements, files and commands",
     differ: "All replicas share the cores and the disk. PostgreSQL alone syncs one copy of each \
              commit, where the others sync at least two. Both servers run pgbench's transaction at \
              READ COMMITTED. The other loads have each server's default, which is SERIALIZABLE for \
-             DBOS.",
+             DBOS. No peer of the mount is as durable: ext4 and bindfs sync only what SQLite asks \
+             for, and have one copy. MooseFS has one copy too. It syncs names before it responds, \
+             but content only afterwards. With `--write-back`, DBOS is as durable as ext4.",
     unit: "ms",
     plan,
     view: view::view,
@@ -66,13 +69,12 @@ fn sides() -> [Side; 4] {
 }
 
 fn size(scale: Scale) -> Size {
-    let seconds = runs::duration(scale, 1000).as_secs();
     Size {
-        length: scale.one_of(Length::Transactions(20), Length::Seconds(seconds)),
-        branches: scale.one_of(1, 10),
-        initialised_branches: scale.one_of(1, 2),
+        transactions: 20,
+        branches: scale.pick(&[1], &[8], &[10])[0],
+        initialised_branches: scale.pick(&[1], &[1], &[2])[0],
         items: scale.one_of(5, 200),
-        migrations: scale.one_of(3, 100),
+        migrations: scale.pick(&[3], &[40], &[100])[0],
     }
 }
 
@@ -127,20 +129,26 @@ fn await_standbys(primary: &Database) -> anyhow::Result<()> {
 }
 
 fn run(load: &Load, side: &Side, systems: &mut Systems, scale: Scale) -> anyhow::Result<Timed> {
+    let mut size = size(scale);
+    size.transactions = scale.pick(
+        &[size.transactions],
+        &[load.transactions],
+        &[15 * load.transactions],
+    )[0];
     let initial = side.start(systems)?;
     let start = Instant::now();
-    let database = load.prepare(&initial, side.layout, size(scale))?;
+    let database = load.prepare(&initial, side.layout, size)?;
     // Only a setup that loads tables takes so long, and leaves background work.
     if start.elapsed() > Duration::from_millis(500) {
         runs::settle(scale, systems, SETTLE)?;
     }
-    let timed = load.checked(&database, || load.run(&database, size(scale)))?;
+    let timed = load.checked(&database, || load.run(&database, size))?;
     load.finish(&initial, database)?;
     Ok(timed)
 }
 
 fn plan(scale: Scale) -> Plan {
-    let duration = runs::duration(scale, 1000);
+    let duration = runs::duration(scale, 350);
     let mut points = Vec::new();
     for (x, load) in (0..).map(f64::from).zip(loads::ALL) {
         for side in sides() {
@@ -148,12 +156,13 @@ fn plan(scale: Scale) -> Plan {
             let measured = if load.is_repeated() {
                 duration
             } else {
-                Duration::from_secs(1)
+                Duration::from_millis(700)
             };
             points.push(runs::planned(point.labelled(load.label), measured, 100));
         }
     }
     points.extend(restart::points(loads::ALL.len() as f64, size(scale)));
+    points.extend(programs::points(scale));
     let size = size(scale);
     let ours = format!(
         "The default `dbos up` has three replicas. The loads run in a new database, and again in one \
@@ -162,8 +171,12 @@ fn plan(scale: Scale) -> Plan {
          simple queries over Unix sockets. pgbench has the scale {}, and `pgbench -i` the scale {}. \
          The query of `pg_attribute` finds one of {} tables. A temporary table is created and \
          dropped. Each of {} migrations has four statements. A restart lasts from `dbos up`, or \
-         from the start of `postgres`, until the first commit. Every result is checked.",
-        size.branches, size.initialised_branches, size.items, size.migrations
+         from the start of `postgres`, until the first commit. {} Every result is checked.",
+        size.branches,
+        size.initialised_branches,
+        size.items,
+        size.migrations,
+        programs::setup(scale)
     );
-    Plan::new(ours, points, 40)
+    Plan::new(ours, points, 50)
 }

@@ -1,6 +1,6 @@
 //! The table, the summary, the headline and the plot of `everyday`.
 
-use super::{DBOS, SPREAD};
+use super::{ALONE, DBOS, REPLICATED, SPREAD, programs};
 use crate::figures::data::{Data, lowest};
 use crate::figures::view::{cell, span};
 use crate::figures::{Table, View, chart, ranged};
@@ -8,23 +8,18 @@ use crate::plot::Panel;
 use crate::record::{Metric, Spread};
 
 const LOADS_PER_PANEL: usize = 4;
+const PEERS: [&str; 2] = [REPLICATED, ALONE];
 
 /// The peer's time divided by ours.
 fn speed(data: &Data<'_>, ours: &str, peer: &str, x: f64) -> Option<Spread> {
     data.ratio((peer, x), (ours, x))
 }
 
-fn peers<'a>(data: &Data<'a>) -> Vec<&'a str> {
-    let mut series = data.results.series();
-    series.retain(|name| !name.starts_with(DBOS));
-    series
-}
-
 /// The range of one of our series against each peer, and its worst load.
 fn sentences(data: &Data<'_>, ours: &str) -> Option<String> {
     let mut ranges = Vec::new();
     let mut all = Vec::new();
-    for peer in peers(data) {
+    for peer in PEERS {
         let first = all.len();
         for (x, label) in data.labels() {
             all.extend(speed(data, ours, peer, x).map(|speed| (speed, label)));
@@ -44,7 +39,7 @@ fn sentences(data: &Data<'_>, ours: &str) -> Option<String> {
 fn table(data: &Data<'_>) -> Table {
     let mut rows = Vec::new();
     for (x, label) in data.labels() {
-        for peer in peers(data) {
+        for peer in PEERS {
             let Some(theirs) = data.value((peer, x)) else {
                 continue;
             };
@@ -80,19 +75,21 @@ pub fn view(data: &Data<'_>) -> View {
     let headline = sentences(data, DBOS);
     let headline = headline.map(|text| format!("In a new database, everyday operations {text}"));
     let spread = sentences(data, SPREAD).map(|text| format!(" On spread tables, they {text}"));
+    let others = programs::view::sentences(data).map(|text| format!(" {text}"));
     let summary = headline.clone();
     View {
-        summary: summary.map(|text| text + &spread.unwrap_or_default()),
+        summary: summary
+            .map(|text| text + &spread.unwrap_or_default() + &others.unwrap_or_default()),
         headline,
         panels: panels(data),
         table: Some(table(data)),
+        further_tables: programs::view::tables(data),
         ..View::default()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{ALONE, REPLICATED};
     use super::*;
     use crate::record::tests::{record, results};
 
