@@ -163,13 +163,30 @@ BEGIN
 END
 $$;
 
+-- Locks and returns the row that has the link count of a file with more than 8 names. See
+-- 0008_many_links.sql.
+CREATE OR REPLACE FUNCTION fs.lock_original(in_home int8, in_user text, in_inode int8,
+                                            OUT folder text, OUT entry text, OUT names int4)
+LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT parent, name, links INTO folder, entry, names FROM directory
+        WHERE home = in_home AND file_id = in_inode AND user_name = in_user
+          AND links > 8 AND kind <> 0 AND is_alias IS NOT TRUE FOR UPDATE;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'the hard links of inode % differ', in_inode
+            USING ERRCODE = 'XX001', HINT = 'run `dbos fs check`';
+    END IF;
+END
+$$;
+
 -- Gives a file one more name. A detached file gets its first. It is whole only if in_mount, which has
 -- held it, has not expired.
 CREATE OR REPLACE FUNCTION fs.link(in_home int8, in_user text, in_inode int8, in_mount int8, in_directory int8,
                                    in_name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    folder text;
-    f      record;
+    folder   text;
+    f        record;
+    original record;
 BEGIN
     PERFORM fs.lock_tree(in_home, in_user);
     PERFORM fs.check_mount(in_home, in_user, in_mount);
@@ -179,9 +196,22 @@ BEGIN
     IF FOUND THEN
         RAISE EXCEPTION 'exists already: % in %', in_name, folder USING ERRCODE = '58P02';
     END IF;
-    UPDATE directory SET links = coalesce(links, 1) + 1, changed_at = now(), revision = coalesce(revision, 0) + 1
-        WHERE home = in_home AND file_id = in_inode AND user_name = in_user;
-    SELECT * INTO f FROM directory WHERE home = in_home AND file_id = in_inode AND user_name = in_user LIMIT 1;
+    SELECT kind, links INTO f FROM directory WHERE home = in_home AND file_id = in_inode AND user_name = in_user LIMIT 1;
+    IF f.kind <> 0 AND f.links > 8 THEN
+        -- A writer locks any one row, and then updates the rows that it sees. At this level it would
+        -- miss the new one without an error.
+        IF current_setting('transaction_isolation') IN ('read committed', 'read uncommitted') THEN
+            PERFORM 1 FROM directory WHERE home = in_home AND file_id = in_inode AND user_name = in_user FOR UPDATE;
+        END IF;
+        SELECT * INTO original FROM fs.lock_original(in_home, in_user, in_inode);
+        UPDATE directory SET links = links + 1, changed_at = now(), revision = coalesce(revision, 0) + 1
+            WHERE home = in_home AND user_name = in_user AND parent = original.folder AND name = original.entry
+            RETURNING * INTO f;
+    ELSE
+        UPDATE directory SET links = coalesce(links, 1) + 1, changed_at = now(), revision = coalesce(revision, 0) + 1
+            WHERE home = in_home AND file_id = in_inode AND user_name = in_user;
+        SELECT * INTO f FROM directory WHERE home = in_home AND file_id = in_inode AND user_name = in_user LIMIT 1;
+    END IF;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such file: inode %', in_inode USING ERRCODE = '58P01';
     ELSIF f.kind = 0 THEN
@@ -201,7 +231,7 @@ BEGIN
                            modified_at, cut_size, mode, uid, gid, device, links, is_alias, blocks, xattrs,
                            accessed_at, accessed_ns, modified_ns, changed_at, revision)
         VALUES (in_home, in_user, folder, in_name, f.kind, f.file_id, f.size, f.block_size, f.version, f.created_at,
-                f.modified_at, f.cut_size, f.mode, f.uid, f.gid, f.device, f.links, true, f.blocks, f.xattrs,
+                f.modified_at, f.cut_size, f.mode, f.uid, f.gid, f.device, least(f.links, 9), true, f.blocks, f.xattrs,
                 f.accessed_at, f.accessed_ns, f.modified_ns, f.changed_at, f.revision);
 END
 $$;
@@ -224,24 +254,39 @@ $$;
 CREATE OR REPLACE FUNCTION fs.remove_name(in_home int8, in_user text, in_parent text, in_name text, in_epoch int8)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    f    record;
-    heir record;
+    f           record;
+    -- The row that is the original afterwards, if this call must know it.
+    heir_parent text;
+    heir_name   text;
+    old_links   int4;
 BEGIN
     IF fs.detach_file(in_home, in_user, in_parent, in_name, in_epoch) THEN
         RETURN;
     END IF;
     DELETE FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
-        RETURNING kind, file_id, is_alias INTO f;
+        RETURNING kind, file_id, is_alias, links INTO f;
     IF f.kind = 0 THEN
         DELETE FROM fs.xattr WHERE home = in_home AND user_name = in_user AND inode = f.file_id;
         PERFORM fs.count_subdirectory(in_home, in_user, in_parent, -1);
         RETURN;
     END IF;
-    SELECT parent, name INTO heir FROM directory
-        WHERE home = in_home AND file_id = f.file_id AND user_name = in_user LIMIT 1;
-    UPDATE directory SET links = links - 1, changed_at = now(), revision = revision + 1,
-                         is_alias = is_alias AND (f.is_alias IS TRUE OR parent <> heir.parent OR name <> heir.name)
-        WHERE home = in_home AND file_id = f.file_id AND user_name = in_user;
+    old_links := f.links;
+    IF f.is_alias IS NOT TRUE THEN
+        SELECT parent, name INTO heir_parent, heir_name FROM directory
+            WHERE home = in_home AND file_id = f.file_id AND user_name = in_user LIMIT 1 FOR UPDATE;
+    ELSIF f.links > 8 THEN
+        SELECT folder, entry, names INTO heir_parent, heir_name, old_links
+            FROM fs.lock_original(in_home, in_user, f.file_id);
+    END IF;
+    IF old_links - 1 > 8 THEN
+        UPDATE directory SET links = old_links - 1, changed_at = now(), revision = revision + 1,
+                             is_alias = CASE WHEN is_alias THEN false ELSE is_alias END
+            WHERE home = in_home AND user_name = in_user AND parent = heir_parent AND name = heir_name;
+    ELSE
+        UPDATE directory SET links = old_links - 1, changed_at = now(), revision = revision + 1,
+                             is_alias = is_alias AND (f.is_alias IS TRUE OR parent <> heir_parent OR name <> heir_name)
+            WHERE home = in_home AND file_id = f.file_id AND user_name = in_user;
+    END IF;
 END
 $$;
 
@@ -320,18 +365,23 @@ $$;
 CREATE OR REPLACE FUNCTION fs.move_entry(in_home int8, in_user text, in_parent text, in_name text,
                                          in_new_parent text, in_new_name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    f record;
+    f        record;
+    original record;
 BEGIN
     UPDATE directory SET parent = in_new_parent, name = in_new_name, changed_at = now(),
                          revision = coalesce(revision, 0) + 1
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
-        RETURNING kind, file_id, links, revision INTO f;
+        RETURNING kind, file_id, links, is_alias, revision INTO f;
     IF f.kind = 0 THEN
         PERFORM fs.move_contents(in_home, in_user, fs.child_path(in_parent, in_name),
                                  fs.child_path(in_new_parent, in_new_name));
         PERFORM fs.count_subdirectory(in_home, in_user, in_parent, -1);
         PERFORM fs.count_subdirectory(in_home, in_user, in_new_parent, 1);
-    ELSIF f.links > 1 THEN
+    ELSIF f.links > 8 AND f.is_alias THEN
+        SELECT * INTO original FROM fs.lock_original(in_home, in_user, f.file_id);
+        UPDATE directory SET changed_at = now(), revision = coalesce(revision, 0) + 1
+            WHERE home = in_home AND user_name = in_user AND parent = original.folder AND name = original.entry;
+    ELSIF f.links BETWEEN 2 AND 8 THEN
         UPDATE directory SET changed_at = now(), revision = f.revision
             WHERE home = in_home AND file_id = f.file_id AND user_name = in_user;
     END IF;

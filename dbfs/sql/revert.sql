@@ -42,6 +42,14 @@ BEGIN
             PERFORM fs.link(in_home, in_user, number, NULL, folder, e.name);
         END IF;
     END IF;
+    -- The names of one file return one by one. Only the first of them needs to change all its rows.
+    PERFORM 1 FROM directory
+        WHERE home = in_home AND user_name = in_user AND parent = e.parent AND name = e.name AND kind <> 0 AND links > 1
+          AND mode IS NOT DISTINCT FROM e.mode AND uid IS NOT DISTINCT FROM e.uid AND gid IS NOT DISTINCT FROM e.gid
+          AND modified_at = e.modified_at AND modified_ns IS NOT DISTINCT FROM e.modified_ns;
+    IF FOUND THEN
+        RETURN;
+    END IF;
     UPDATE directory SET mode = e.mode, uid = e.uid, gid = e.gid, modified_at = e.modified_at, modified_ns = e.modified_ns,
                          changed_at = now(), revision = coalesce(revision, 0) + 1
         WHERE home = in_home AND file_id = number AND user_name = in_user;

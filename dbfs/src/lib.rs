@@ -84,6 +84,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
                 include_str!("../sql/access/made_private.sql"),
             ),
         ),
+        sql_file!("0008_many_links.sql"),
     ],
     procedures: &[
         dbos_client::WAIT_FOR_CHANGE,

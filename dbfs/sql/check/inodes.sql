@@ -2,11 +2,14 @@
 WITH entry AS (
     SELECT * FROM directory WHERE home = $1 AND user_name = $2 AND file_id BETWEEN $3 AND $4
 ), inode AS (
-    SELECT file_id, min(kind) AS kind, min(coalesce(links, 1)) AS links, min(coalesce(xattrs, 0)) AS xattrs,
+    SELECT file_id, min(kind) AS kind, min(coalesce(xattrs, 0)) AS xattrs,
+           -- Above 8 names, only the original has the count.
+           coalesce(CASE WHEN min(links) > 8 THEN min(links) FILTER (WHERE is_alias IS NOT TRUE) END,
+                    min(coalesce(links, 1))) AS links,
            min(fs.child_path(parent, name)) AS path,
            count(*) FILTER (WHERE parent <> '~') AS names, count(*) FILTER (WHERE is_alias IS NOT TRUE) AS originals,
            min(size) <> max(size) OR min(version) <> max(version) OR min(kind) <> max(kind) OR min(mode) <> max(mode)
-               OR min(links) <> max(links) AS differs
+               OR (min(links) <> max(links) AND min(links) <= 8) AS differs
     FROM entry GROUP BY file_id
 ), folder AS (
     SELECT DISTINCT parent AS path, fs.parent_path(parent) AS up_parent, split_part(parent, '/', -1) AS up_name

@@ -47,7 +47,9 @@ impl Volume {
             self.as_of
         );
         let rows = self.query(&sql, &[&path, &after, &(limit as i64)]).await?;
-        rows.iter().map(Inode::of).collect()
+        let mut page: Vec<Inode> = rows.iter().map(Inode::of).collect::<Result<_>>()?;
+        self.complete(&mut page).await?;
+        Ok(page)
     }
 
     /// All entries of a directory by name.

@@ -250,7 +250,8 @@ impl Volume {
             self.as_of
         );
         let rows = self.query(&sql, &[&number]).await?;
-        rows.first().map(Inode::of).transpose()
+        self.completed(rows.first().map(Inode::of).transpose()?)
+            .await
     }
 
     /// The current state of an inode. While it keeps its name, the client's cache can answer.
@@ -269,7 +270,8 @@ impl Volume {
         let key = self.key(key);
         let read = || self.tree.client.read_cached(sql, &key);
         let rows = self.retrying(read).await?;
-        (!rows.is_empty()).then(|| Inode::of(&*rows)).transpose()
+        let found = (!rows.is_empty()).then(|| Inode::of(&*rows)).transpose()?;
+        self.completed(found).await
     }
 
     fn cached_row(&self, sql: &str, key: &[&str]) -> Option<Inode> {
@@ -277,7 +279,9 @@ impl Volume {
             .tree
             .client
             .kept(|cache| cache.rows(sql, &self.key(key)))?;
-        Inode::of(&*rows).ok()
+        Inode::of(&*rows)
+            .ok()
+            .filter(|inode| !inode.has_many_names())
     }
 
     pub(super) fn key<'a>(&'a self, rest: &[&'a str]) -> Vec<PartitionKey<'a>> {

@@ -16,7 +16,8 @@ pub struct LeasedDirectory {
     pub lease: Lease,
     /// The row at the directory's path, which may be another inode by now.
     pub own: Option<Inode>,
-    /// The first [`Volume::FIRST_PAGE`] entries by name.
+    /// The first [`Volume::FIRST_PAGE`] entries by name. The lease does not cover `links` and
+    /// `changed` of one that [has many names](Inode::has_many_names), so those are not exact.
     pub entries: Vec<Inode>,
 }
 
@@ -155,6 +156,7 @@ impl Volume {
     /// As [`Volume::lookup`], past the client's cache.
     pub async fn read_entry(&self, parent: &str, name: &str) -> Result<Option<Inode>> {
         let rows = self.query(&self.lookups.entry, &[&parent, &name]).await?;
-        rows.first().map(Inode::of).transpose()
+        self.completed(rows.first().map(Inode::of).transpose()?)
+            .await
     }
 }

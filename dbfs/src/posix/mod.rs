@@ -13,6 +13,7 @@ mod entries;
 mod history;
 mod inode;
 mod leases;
+mod links;
 mod lock;
 pub mod name;
 mod past;

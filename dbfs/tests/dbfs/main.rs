@@ -7,6 +7,7 @@ mod concurrent;
 mod direct;
 mod direct_simulation;
 mod files;
+mod links;
 mod migrations;
 mod parallel;
 mod posix;

@@ -221,6 +221,11 @@ impl Known {
         let Some(lease) = self.directories.get(&cover).map(|own| own.lease.id) else {
             return;
         };
+        // The directory's lease does not cover the row that has the link count of such a file.
+        if inode.has_many_names() {
+            self.rows.remove(&inode.number);
+            return;
+        }
         if inode.links > 1 && !inode.is_directory() {
             self.linked.insert(inode.number);
         }

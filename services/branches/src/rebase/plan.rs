@@ -80,10 +80,7 @@ impl Plan {
             intact: BTreeSet::new(),
             conflicts: BTreeMap::new(),
         };
-        let mut all = Vec::new();
-        for path in paths.iter().filter(|path| path.starts_with('/')) {
-            all.push(Versions::find([&base, &plan.ours, &plan.theirs], path).await?);
-        }
+        let all = Versions::find_all([&base, &plan.ours, &plan.theirs], paths).await?;
         let groups = groups(&all);
         let groups = groups.iter().map(|group| group.iter().map(|at| &all[*at]));
         let groups: Vec<Vec<&Versions>> = groups.map(Iterator::collect).collect();

@@ -1,6 +1,6 @@
 //! What the base, the branch and the trunk have at a path, and which paths belong together.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use dbfs::posix::{Inode, Volume};
 use dbos_operation::Result;
@@ -108,6 +108,31 @@ pub struct Versions {
 }
 
 impl Versions {
+    /// The versions of `paths`, in the order of their paths. A link or an unlink changes few rows of a
+    /// file with many names. Its other names are added, so that taking a side does not split it.
+    pub async fn find_all(sides: [&Volume; 3], paths: &BTreeSet<String>) -> Result<Vec<Self>> {
+        let mut all = Vec::new();
+        for path in paths.iter().filter(|path| path.starts_with('/')) {
+            all.push(Self::find(sides, path).await?);
+        }
+        let linked: BTreeSet<i64> = all
+            .iter()
+            .filter_map(|versions| versions.ours.as_ref())
+            .filter(|ours| ours.inode.has_many_names())
+            .map(|ours| ours.inode.number)
+            .collect();
+        let [_, ours, _] = sides;
+        for number in linked {
+            for path in ours.paths_of(number).await? {
+                if !paths.contains(&path) {
+                    all.push(Self::find(sides, &path).await?);
+                }
+            }
+        }
+        all.sort_by(|a, b| a.path.cmp(&b.path));
+        Ok(all)
+    }
+
     pub async fn find([base, ours, theirs]: [&Volume; 3], path: &str) -> Result<Self> {
         let (base, ours, theirs) = tokio::try_join!(
             Version::find(base, path),

@@ -23,6 +23,8 @@ fn mounts_see_the_changes_of_each_other() {
     };
     a_mount_sees_the_names_and_attributes_that_another_changes(&system);
     system.clear();
+    both_mounts_see_the_count_and_the_change_time_of_many_hard_links(&system);
+    system.clear();
     an_open_file_shows_what_another_mount_has_synced(&system);
     appends_from_two_mounts_all_arrive_in_their_order(&system);
 }
@@ -61,6 +63,44 @@ fn a_mount_sees_the_names_and_attributes_that_another_changes(system: &FileSyste
     assert_errno(fs::metadata(b.join("g/link")), Errno::NOENT);
     assert_eq!(names(b.root()), ["f", "h"]);
     assert_errno(File::create_new(b.join("f")), Errno::EXIST);
+    system.check();
+}
+
+/// Above 8 names, a change leaves the rows in the directory `kept` as they are.
+fn both_mounts_see_the_count_and_the_change_time_of_many_hard_links(system: &FileSystem) {
+    let (a, b) = (system.mount(), system.mount());
+    for directory in ["first", "kept", "others"] {
+        fs::create_dir(a.join(directory)).unwrap();
+    }
+    fs::write(a.join("first/f"), "data").unwrap();
+    fs::hard_link(a.join("first/f"), a.join("kept/f")).unwrap();
+    let open = File::open(b.join("kept/f")).unwrap();
+    let mut last = (0, 0);
+    let mut expect = |links: u64| {
+        assert_eq!(names(b.join("kept")), ["f"]);
+        let by_name = [&a, &b].map(|mount| fs::metadata(mount.join("kept/f")).unwrap());
+        let changed = (by_name[0].ctime(), by_name[0].ctime_nsec());
+        assert!(changed > last, "with {links} names");
+        last = changed;
+        for status in by_name.iter().chain([&open.metadata().unwrap()]) {
+            let found = (status.nlink(), (status.ctime(), status.ctime_nsec()));
+            assert_eq!(found, (links, changed));
+        }
+    };
+    expect(2);
+    for links in 3..=12 {
+        fs::hard_link(a.join("first/f"), a.join(format!("others/{links}"))).unwrap();
+        expect(links);
+    }
+    fs::rename(a.join("others/12"), a.join("first/g")).unwrap();
+    expect(12);
+    fs::remove_file(b.join("first/f")).unwrap();
+    expect(11);
+    for links in (3..=11).rev() {
+        fs::remove_file(a.join(format!("others/{links}"))).unwrap();
+        expect(links - 1);
+    }
+    assert_eq!(read(b.join("first/g")), "data");
     system.check();
 }
 

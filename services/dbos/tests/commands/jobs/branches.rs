@@ -85,6 +85,11 @@ fn undo_restores_files_together_with_rows() {
     Site::up(SMALL).play("undo_files");
 }
 
+#[test]
+fn many_hard_links_cost_few_events_and_survive_undo_restore_and_branches() {
+    Site::up(SMALL).play("many_links");
+}
+
 /// Returns a number below its argument.
 pub fn generator(mut state: u64) -> impl FnMut(u64) -> u64 {
     move |bound| {

@@ -36,6 +36,7 @@ struct Entry {
     gid: Option<i64>,
     xattrs: Option<i32>,
     links: Option<i32>,
+    is_alias: Option<bool>,
     accessed_at: Option<String>,
     modified_at: String,
     modified_ns: Option<i32>,
@@ -85,6 +86,7 @@ impl Entry {
                 row.path(),
                 row.version,
                 row.links,
+                row.is_alias,
                 row.modified_at.clone(),
                 row.accessed_at.clone(),
             )
