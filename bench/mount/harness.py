@@ -48,6 +48,10 @@ def isolate(arguments: argparse.Namespace, *tools: str) -> None:
         for number in (signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, signal.default_int_handler)
         run("ip", "link", "set", "lo", "up")
+        # Workers name the folders of their sandboxes there by process id, and remove those of
+        # processes that they cannot see.
+        if not arguments.scratch.resolve().is_relative_to("/dev/shm"):
+            run("mount", "--types=tmpfs", "tmpfs", "/dev/shm")
         return
     if os.geteuid() != 0:
         raise Missing("the benchmark creates namespaces: run it as root")
