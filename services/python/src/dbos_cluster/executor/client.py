@@ -23,10 +23,21 @@ from ..jobs import UNFINISHED, Job, Jobs
 from ..session import Row
 from . import pickles
 from .backlog import Backlog
-from .channel import BATCH_MESSAGES_MAX, SETTINGS_VARIABLE, Channel, Envelope, retry
-from .spool import Spool, is_reference, needs_file
+from .channel import (
+    BATCH_MESSAGES_MAX,
+    SETTINGS_VARIABLE,
+    Channel,
+    Envelope,
+    is_reference,
+    needs_file,
+    retry,
+)
+from .placement import ANNOUNCEMENT, choose_name
+from .spool import Spool
 
 CHECK_INTERVAL_S = 1.0
+# Results are acknowledged together, so that a lone call needs no commit for that.
+ACK_INTERVAL_S = 0.25
 EXIT_WAIT_S = 2.0
 RESERVED_KEYS = {
     "command",
@@ -55,7 +66,8 @@ class Executor(concurrent.futures.Executor):
         if reserved := RESERVED_KEYS & spec.keys():
             raise ValueError(f"an executor's job cannot have the key {min(reserved)}")
         jobs.session.refuse_in_transaction("start an executor")
-        name, key = f"python.{secrets.token_hex(16)}", secrets.token_hex(32)
+        name = choose_name(jobs.session.connection.info.parameter_status(ANNOUNCEMENT))
+        key = secrets.token_hex(32)
         self._pid = os.getpid()
         self._path = None if python else _search_path()
         self._backlog = Backlog(max_workers)
@@ -193,15 +205,22 @@ class Executor(concurrent.futures.Executor):
         spool = Spool(self._inbound.session, self.job.pool, self.job.id)
         # The results whose files are still to be read.
         unread: deque[Envelope] = deque()
+        receipts: list[str] = []
+        ack_at = 0.0
 
         def receive(wait_s: float = 0) -> None:
+            nonlocal ack_at
             results = queue.receive(BATCH_MESSAGES_MAX, wait_s)
             for result in results:
                 if is_reference(result.body):
                     unread.append(result)
                 else:
                     self._resolve(spool, result.number, result.body)
-            queue.ack(results)
+            receipts.extend(result.receipt for result in results)
+            if receipts and time.monotonic() >= ack_at:
+                queue.ack(receipts)
+                receipts.clear()
+                ack_at = time.monotonic() + ACK_INTERVAL_S
 
         try:
             while not self._backlog.is_finished:
