@@ -27,7 +27,10 @@ pub struct Cli {
     pub(crate) command: Command,
 }
 
+// Only the arguments of the chosen command are built. A doc comment on a struct of arguments would
+// therefore replace the command's own help.
 #[derive(Subcommand)]
+#[command(defer = true)]
 pub(crate) enum Command {
     /// Start a local cluster with the scheduler, the file system, messaging, workers and a dashboard
     ///

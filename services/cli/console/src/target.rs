@@ -17,7 +17,7 @@ pub struct TargetArgs {
     pub branch: Option<String>,
 }
 
-/// Which database a command talks to.
+// Which database a command talks to.
 #[derive(Args)]
 struct Flags {
     /// Name of the local cluster [default: $DBOS_CLUSTER_URL, or default]

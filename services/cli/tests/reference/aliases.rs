@@ -1,6 +1,6 @@
 //! An action has one name in the help. Its other spellings still parse.
 
-use clap::{Command, CommandFactory, Parser};
+use clap::{Command, Parser};
 use dbos_cli::Cli;
 
 fn assert_parses(line: &str) {
@@ -49,7 +49,7 @@ fn both_spellings_parse() {
 
 #[test]
 fn the_help_has_one_name_for_each_action() {
-    let lines = listed(&Cli::command(), "dbos");
+    let lines = listed(&crate::built(), "dbos");
     let named = |word: &str| {
         let ending = format!(" {word}");
         Vec::from_iter(lines.iter().filter(|line| line.ends_with(&ending)))

@@ -27,6 +27,13 @@ fn the_reference_of_settings_is_up_to_date() {
     check("settings.md", &settings());
 }
 
+/// All commands with their arguments, which clap otherwise builds only for the chosen one.
+fn built() -> Command {
+    let mut root = Cli::command().disable_help_subcommand(true);
+    root.build();
+    root
+}
+
 fn find_undocumented(command: &Command, path: &str, found: &mut Vec<String>) {
     let path = format!("{path} {}", command.get_name());
     if command.get_about().is_none() {
@@ -44,7 +51,7 @@ fn find_undocumented(command: &Command, path: &str, found: &mut Vec<String>) {
 fn every_command_and_argument_has_a_help_text() {
     Cli::command().debug_assert();
     let mut found = Vec::new();
-    find_undocumented(&Cli::command(), "", &mut found);
+    find_undocumented(&built(), "", &mut found);
     assert_eq!(found, [""; 0]);
 }
 
@@ -92,7 +99,7 @@ fn commands() -> String {
          `dbos job`, apply to all of its commands.\n\n\
          | Command | Purpose |\n|---|---|\n",
     );
-    let root = Cli::command();
+    let root = built();
     for command in visible(&root) {
         let about = command.get_about().unwrap().to_string();
         let name = command.get_name();
@@ -128,6 +135,8 @@ impl Sections {
         let level = if parent == "dbos" { "##" } else { "###" };
         self.text += &format!("\n{level} {path}\n");
         let mut args = Vec::from_iter(command.get_arguments().filter(|arg| !arg.is_hide_set()));
+        let is_inherited = |arg: &Arg| inherited.iter().any(|other| other.get_id() == arg.get_id());
+        args.retain(|arg| arg.get_id() != "help" && !is_inherited(arg));
         args.sort_by_key(|arg| !arg.is_positional());
         let mut all = [args.as_slice(), inherited].concat();
         if !command.is_subcommand_required_set() {

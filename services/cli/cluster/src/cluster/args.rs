@@ -28,7 +28,7 @@ impl From<Durability> for kernel_api::Durability {
     }
 }
 
-/// Name of a local cluster.
+// Name of a local cluster.
 #[derive(Args, Clone, Debug)]
 pub struct Name {
     /// Name of the local cluster [default: $DBOS_CLUSTER_URL, or default]

@@ -23,7 +23,7 @@ pub struct PoolArgs {
     pub json: bool,
 }
 
-/// What a task runs and needs.
+// What a task runs and needs.
 #[derive(Args, Clone, Debug, Default)]
 pub struct TaskArgs {
     /// Run in this directory [default: the current one]
@@ -67,7 +67,7 @@ pub struct TaskArgs {
     pub command: Vec<String>,
 }
 
-/// The options of a job that ends.
+// The options of a job that ends.
 #[derive(Args, Clone, Debug, Default)]
 pub struct BatchArgs {
     /// The job's name in listings [default: the program's name]
