@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 use super::cgroup::{Delegation, Group};
 use super::protocol::{Amendments, Cause, Deadline, Ended, Request, Start, context, encode};
-use super::{Host, Processors, sys, tree};
+use super::{Account, Host, Processors, Sandbox, sys, tree};
 
 /// The name of a runner in process listings.
 pub const RUNNER_NAME: &str = "task-runner";
@@ -75,6 +75,15 @@ struct Tenant {
     uid: Option<u32>,
     /// The job, if it is sandboxed, and whether the runner has left the worker's network.
     job: Option<(i64, bool)>,
+}
+
+impl Tenant {
+    fn of(account: Option<&Account>, sandbox: Option<&Sandbox>) -> Self {
+        Self {
+            uid: account.map(|account| account.uid),
+            job: sandbox.map(|sandbox| (sandbox.job_id, sandbox.isolates_runner())),
+        }
+    }
 }
 
 pub struct Link {
@@ -146,13 +155,20 @@ impl Runners {
 
     /// A runner for `start`.
     pub(crate) fn take(&self, output: Output, start: &Start) -> io::Result<Runner> {
-        let tenant = Tenant {
-            uid: start.account.as_ref().map(|account| account.uid),
-            job: start
-                .sandbox
-                .as_ref()
-                .map(|own| (own.job_id, own.isolates_runner())),
-        };
+        let tenant = Tenant::of(start.account.as_ref(), start.sandbox.as_ref());
+        self.take_for(output, tenant)
+    }
+
+    /// Starts a runner for a job's sandbox, unless one is idle. Its process then starts while the
+    /// caller prepares the task's files.
+    pub(crate) fn start_ahead(&self, account: Option<&Account>, sandbox: &Sandbox) {
+        // `take` reports an error that lasts.
+        if let Ok(runner) = self.take_for(Output::Piped, Tenant::of(account, Some(sandbox))) {
+            self.put_back(runner);
+        }
+    }
+
+    fn take_for(&self, output: Output, tenant: Tenant) -> io::Result<Runner> {
         let mut idle = self.idle();
         let suits = |runner: &Runner| {
             runner.tenant == tenant && runner.pipes.is_some() == (output == Output::Piped)

@@ -169,6 +169,8 @@ async fn prepare(
     let (mut access, mut atomic) = (None, None);
     if let Some(mut wanted) = wanted {
         wanted.service = sandbox::service(order, &context.host, check.as_ref());
+        sandbox::choose_account(&mut start);
+        context.runners.start_ahead(start.account.as_ref(), &wanted);
         let identity = Identity {
             login: owner.as_ref().map(|owner| owner.login().clone()),
             job: Some(format!("{}/{}", context.jobs.pool(), order.id.job_id)),
@@ -249,9 +251,15 @@ async fn execute(
     };
     let work = async {
         let ended = supervise(context, order, prepared, steering, log).await?;
-        Ok(match atomic.zip(access) {
-            Some((atomic, access)) => atomic.end(context, access, ended, log).await,
-            None => ended,
+        Ok(match (atomic, access) {
+            (Some(atomic), Some(access)) => atomic.end(context, access, ended, log).await,
+            (None, Some(access)) => {
+                if let Some(cause) = access.failed_files().await {
+                    log.notice(&format!("the mount of $DBOS_FILES has failed: {cause}"));
+                }
+                ended
+            }
+            (_, None) => ended,
         })
     };
     tokio::select! {

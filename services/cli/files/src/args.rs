@@ -315,6 +315,9 @@ pub struct MountArgs {
     /// Exit so many seconds after a signal, even if the database is unreachable
     #[arg(long, hide = true)]
     pub stop_timeout_s: Option<u64>,
+    /// Connect at the first request
+    #[arg(long, hide = true)]
+    pub on_demand: bool,
     /// Connect at the first request. At the end, print the used paths for `sched.record_inputs`
     #[arg(long, hide = true)]
     pub print_inputs: bool,

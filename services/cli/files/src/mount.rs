@@ -33,7 +33,7 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
         return start_in_background(args);
     }
     start_log(args)?;
-    if args.print_inputs {
+    if args.on_demand || args.print_inputs {
         return mount_on_demand(args, target, user).await;
     }
     let tree = Tree::open(args, target, user).await?;
@@ -62,7 +62,7 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
     serve(mount, tree.volume, args, &mut interrupts).await
 }
 
-/// The private mount of a sandbox. It connects at the first request, and prints the used paths at its
+/// The mount of a sandbox. It connects at the first request, and prints the used paths at its
 /// end, unless there was no request.
 async fn mount_on_demand(args: &MountArgs, target: &TargetArgs, user: Option<&str>) -> Result<()> {
     let of_directory = |error| Failure::of_file(&args.directory, &error);

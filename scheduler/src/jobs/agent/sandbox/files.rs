@@ -1,22 +1,25 @@
 //! The mounts of owners' files: one `dbos fs mount` for each job, which its tasks on a worker share.
 //!
 //! A mount reaches the database through a relay of its own, so provenance names its job. An attempt of
-//! an atomic job has a mount to itself.
+//! an atomic job has a mount to itself. Each mount connects at its first request, so a task that uses
+//! no files costs the database nothing. A mount that fails then ends, and a later task gets a new one.
 
 use std::collections::HashMap;
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Error};
-use std::path::PathBuf;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use dbos_client::{RELAY_DIRECTORY, url_encode};
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -47,6 +50,7 @@ pub struct Sandboxes(Arc<Mutex<HashMap<Key, Slot>>>);
 pub struct Mount {
     /// The server's directory, or why there is no server.
     home: Result<PathBuf, String>,
+    failure: Option<watch::Receiver<Option<String>>>,
     pub secrets: Vec<PathBuf>,
     pub program: Option<PathBuf>,
     /// The limit of a task without `--memory`: half of the machine's.
@@ -61,6 +65,7 @@ impl Mount {
             home: server
                 .map(|server| server.endpoint.home.0.clone())
                 .map_err(Error::to_string),
+            failure: server.ok().map(|server| server.failure.clone()),
             secrets: secrets
                 .map(|path| path.canonicalize().unwrap_or(path))
                 .collect(),
@@ -86,6 +91,25 @@ impl Mount {
     pub fn directory(&self) -> Result<PathBuf, &String> {
         self.home.as_ref().map(|home| home.join(MOUNT_POINT))
     }
+
+    /// True if the server has started, and has unmounted since. This sends it no request.
+    fn has_ended(&self) -> bool {
+        let device = |path: &Path| {
+            let found = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::empty());
+            found.map(|found| (found.stx_dev_major, found.stx_dev_minor))
+        };
+        let is_bare = |home: &PathBuf| device(&home.join(MOUNT_POINT)) == device(home);
+        self.home.as_ref().is_ok_and(is_bare)
+    }
+
+    /// Why the server has ended, if it has.
+    pub(super) async fn failure(&self) -> Option<String> {
+        let mut failure = self.failure.clone().filter(|_| self.has_ended())?;
+        // The server unmounts before it reports the cause.
+        let _ = timeout(STOP_TIMEOUT, failure.wait_for(Option::is_some)).await;
+        let cause = failure.borrow().clone();
+        Some(cause.unwrap_or_else(|| "its process has ended".to_owned()))
+    }
 }
 
 impl Sandboxes {
@@ -101,18 +125,35 @@ impl Sandboxes {
         account: Option<&Account>,
     ) -> Arc<Mount> {
         let key = (job_id, identity.branch.clone());
-        let slot = self.jobs().entry(key.clone()).or_default().clone();
+        let slot = self.slot(key.clone());
         let start = async || {
             let server = Server::start(identity, account, false).await;
             let mount = Mount::new(&*identity.host, server.as_ref());
-            tokio::spawn(self.clone().stop_when_idle(key, server.ok()));
+            let own = Arc::downgrade(&slot);
+            tokio::spawn(self.clone().stop_when_idle(key, own, server.ok()));
             Arc::new(mount)
         };
         slot.get_or_init(start).await.clone()
     }
 
+    /// The job's slot. One whose mount has ended is replaced.
+    fn slot(&self, key: Key) -> Slot {
+        let mut jobs = self.jobs();
+        let slot = jobs.entry(key).or_default();
+        if slot.get().is_some_and(|mount| mount.has_ended()) {
+            *slot = Slot::default();
+        }
+        slot.clone()
+    }
+
     /// Also forgets a server that has ended or never started, so that a later task tries again.
-    async fn stop_when_idle(self, key: Key, mut server: Option<Server>) {
+    async fn stop_when_idle(
+        self,
+        key: Key,
+        own: Weak<OnceCell<Arc<Mount>>>,
+        mut server: Option<Server>,
+    ) {
+        let is_own = |slot: &&Slot| Arc::as_ptr(slot) == own.as_ptr();
         let is_used = |slot: &Slot| {
             Arc::strong_count(slot) > 1
                 || slot.get().is_some_and(|mount| Arc::strong_count(mount) > 1)
@@ -124,12 +165,13 @@ impl Sandboxes {
                 .as_mut()
                 .is_some_and(|own| matches!(own.process.try_wait(), Ok(None)));
             let mut jobs = self.jobs();
-            idle_polls = if runs && jobs.get(&key).is_some_and(is_used) {
+            let slot = jobs.get(&key).filter(is_own);
+            idle_polls = if runs && slot.is_some_and(is_used) {
                 0
             } else {
                 idle_polls + 1
             };
-            if idle_polls == IDLE_POLLS {
+            if idle_polls == IDLE_POLLS && slot.is_some() {
                 jobs.remove(&key);
             }
         }
@@ -169,12 +211,13 @@ pub(super) struct Server {
     output: BufReader<ChildStdout>,
     /// Passes on its standard error, and returns the cause of a failure.
     log: JoinHandle<Option<String>>,
+    /// The same cause, as soon as it is printed.
+    failure: watch::Receiver<Option<String>>,
     endpoint: Endpoint,
 }
 
 impl Server {
-    /// A private server connects at its first request, is killed when it is dropped, and reports the
-    /// paths that were used.
+    /// A private server is killed when it is dropped, and reports the paths that were used.
     pub async fn start(
         identity: &Identity,
         account: Option<&Account>,
@@ -187,6 +230,7 @@ impl Server {
             .map_err(|error| Error::other(format!("the worker cannot open /dev/fuse: {error}")))?;
         let directory = endpoint.home.0.join(MOUNT_POINT);
         fs::create_dir_all(&directory)?;
+        let covered = File::open(&directory)?;
         let mut command = command(&*identity.host, account, &endpoint.url)?;
         command
             .args(is_private.then_some("--print-inputs"))
@@ -202,12 +246,16 @@ impl Server {
             let cause = output.lines().find_map(|line| line.strip_prefix(FAILURE));
             return Err(Error::other(cause.unwrap_or("the mount has not started")));
         }
+        // A task that starts just after the mount has ended must not seem to store files.
+        covered.set_permissions(Permissions::from_mode(0o500))?;
+        let (failed, failure) = watch::channel(None);
         let errors = process.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let log = tokio::spawn(async move {
             let mut lines = BufReader::new(errors).lines();
             let mut cause = None;
             while let Ok(Some(line)) = lines.next_line().await {
                 cause = line.strip_prefix(FAILURE).map(String::from).or(cause);
+                failed.send_replace(cause.clone());
                 dbos_operation::notify(line);
             }
             cause
@@ -216,6 +264,7 @@ impl Server {
             process,
             output,
             log,
+            failure,
             endpoint,
         })
     }
@@ -254,7 +303,12 @@ fn command(host: &dyn Host, account: Option<&Account>, url: &str) -> io::Result<
     let (uid, gid) = account.map_or(own, |account| (account.uid, account.gid));
     let mut command = Command::new(program);
     command
-        .args(["fs", "mount", &format!("--owner={uid}:{gid}")])
+        .args([
+            "fs",
+            "mount",
+            "--on-demand",
+            &format!("--owner={uid}:{gid}"),
+        ])
         .arg(format!("--stop-timeout-s={}", STOP_TIMEOUT.as_secs()))
         .args(account.map(|_| "--allow-other"));
     command.arg(format!("--target={url}"));

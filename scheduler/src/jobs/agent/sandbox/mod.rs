@@ -117,6 +117,13 @@ pub fn relayed(defaults: ReplicaDefaults) -> ReplicaDefaults {
     })
 }
 
+/// A sandboxed task never runs as root.
+pub fn choose_account(start: &mut Start) {
+    if start.account.is_none() && rustix::process::geteuid().is_root() {
+        start.account = Some(Account::nobody());
+    }
+}
+
 impl Identity {
     /// The host's own login, on the trunk.
     pub fn of(runners: &Runners) -> io::Result<Self> {
@@ -142,9 +149,7 @@ impl Access {
         mut sandbox: Sandbox,
         start: &mut Start,
     ) -> io::Result<Self> {
-        if start.account.is_none() && rustix::process::geteuid().is_root() {
-            start.account = Some(Account::nobody());
-        }
+        choose_account(start);
         let account = start.account.as_ref();
         let (files, server) = match shared {
             Some(mounts) => (mounts.mount(sandbox.job_id, identity, account).await, None),
@@ -194,6 +199,11 @@ impl Access {
     /// Why the attempt has no files.
     pub fn missing_files(&self) -> Option<&String> {
         self.files.directory().err()
+    }
+
+    /// Why the job's mount has ended during the attempt, if it has.
+    pub async fn failed_files(&self) -> Option<String> {
+        self.files.failure().await
     }
 
     /// Ends the connections and a mount of its own. Returns the paths that the mount has served, or
