@@ -355,6 +355,11 @@ pub trait Backend {
         1..=i32::MAX
     }
 
+    /// The name and the value of a further ParameterStatus for the greeting.
+    fn announcement(&self) -> Option<(&'static str, String)> {
+        None
+    }
+
     /// Finds the database of a new connection. An error refuses the connection.
     fn admit(&self, login: &Login) -> LocalBoxFuture<'static, Result<Admission>> {
         Box::pin(std::future::ready(Ok(Admission {

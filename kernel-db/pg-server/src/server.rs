@@ -405,7 +405,9 @@ async fn start(
         .as_deref()
         .filter(|_| matches!(socket, Socket::Tcp(_)));
     let owner = shared.owner_only.map(|_| socket_owner::own_uid());
-    let greeting = greeting(&hello, BackendKeyData::new(pid, key), offer, owner)?;
+    let announcement = shared.backend.announcement();
+    let key = BackendKeyData::new(pid, key);
+    let greeting = greeting(&hello, key, offer, owner, announcement)?;
     if socket.send(&greeting).await.is_err() {
         return Ok(None);
     }
@@ -422,6 +424,7 @@ fn greeting(
     key: BackendKeyData,
     offer: Option<&str>,
     owner: Option<u32>,
+    announcement: Option<(&str, String)>,
 ) -> Result<BytesMut> {
     let mut out = BytesMut::new();
     if let Some(negotiate) = &hello.negotiate {
@@ -437,6 +440,9 @@ fn greeting(
     }
     if let Some(uid) = owner {
         reply::parameter_status(&mut out, socket_owner::PARAMETER, &uid.to_string())?;
+    }
+    if let Some((name, value)) = announcement {
+        reply::parameter_status(&mut out, name, &value)?;
     }
     reply::put(&mut out, &key)?;
     for warning in &hello.warnings {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dbos_client::{
-    Client, Error, FromSql, OwnedParams, Params, Result, Row, StandOptions, StandingCall, ToSql,
-    field, first_field,
+    Call, Client, Error, FromSql, OwnedParams, Params, Result, Row, StandOptions, StandingCall,
+    ToSql, field, first_field, first_row,
 };
 use dbos_operation::Failure;
 use serde_json::Value;
@@ -37,6 +37,17 @@ pub struct Chunk {
     pub data: Vec<u8>,
 }
 
+/// How a job has ended.
+#[derive(Clone, Debug)]
+pub struct Ending {
+    /// As [`Jobs::describe`] returns it, with one task.
+    pub job: Value,
+    /// The row of `sched.first_failure`.
+    pub first_failure: Option<Value>,
+    /// The position of the last chunk of its output, or 0.
+    pub last_position: i64,
+}
+
 /// True for the state of a job that no longer runs or waits.
 pub fn has_ended(state: &str) -> bool {
     !matches!(state, "pending" | "running")
@@ -62,6 +73,10 @@ pub fn failure(error: Error) -> Failure {
     } else {
         error.into()
     }
+}
+
+fn json(text: &str) -> Result<Value> {
+    serde_json::from_str(text).map_err(|error| Error::request(error.to_string()))
 }
 
 impl Jobs {
@@ -125,10 +140,7 @@ impl Jobs {
         let sql = format!("SELECT to_jsonb(q)::text FROM ({sql}) q");
         let params = self.with_pool(params);
         let rows = self.client.read(self.pool, &sql, &params).await?;
-        let parse = |row: &Row| {
-            serde_json::from_str(field(row, 0)?).map_err(|error| Error::request(error.to_string()))
-        };
-        rows.iter().map(parse).collect()
+        rows.iter().map(|row| json(field(row, 0)?)).collect()
     }
 
     /// As [`Jobs::call`], for a procedure that waits. Its last parameter is `wait` in seconds.
@@ -156,6 +168,19 @@ impl Jobs {
     pub async fn submit(&self, spec: &Value) -> Result<i64> {
         let sql = "SELECT sched.submit($1, $2::text::jsonb)";
         self.call(sql, &[&spec.to_string()]).await
+    }
+
+    /// [`Jobs::submit`] and [`Jobs::warning`] in one call.
+    pub async fn submit_with_warning(&self, spec: &Value) -> Result<(i64, Option<String>)> {
+        let sql = include_str!("../../sql/commands/submit.sql");
+        match self.execute(sql, &[&spec.to_string()]).await {
+            Ok(rows) => Ok((first_field(&rows)?, field(first_row(&rows)?, 1)?)),
+            // An administrator may have closed only `sched.warning`.
+            Err(error) if error.sqlstate() == Some(sqlstate::INSUFFICIENT_PRIVILEGE) => {
+                Ok((self.submit(spec).await?, None))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Why the present workers could never run a task of the job, if that is so.
@@ -290,6 +315,30 @@ impl Jobs {
         self.call_waiting(sql, &[&job_id], wait).await
     }
 
+    /// As [`Jobs::wait`], with all that a command needs to report the end. None if the job has not
+    /// ended.
+    pub async fn await_end(&self, job_id: i64, wait: Duration) -> Result<Option<Ending>> {
+        let end = Call {
+            key: self.pool.into(),
+            sql: include_str!("../../sql/commands/await_end.sql"),
+            params: &[&self.pool, &job_id, &wait.as_secs_f64()],
+        };
+        let output = Call {
+            key: job_id.into(),
+            sql: "SELECT last_position FROM sched.output_size WHERE job_id = $1 AND pool = $2",
+            params: &[&job_id, &self.pool],
+        };
+        let [end, output] = self.client.wait_and_read(end, output, wait).await?;
+        let Some(end) = end.first() else {
+            return Ok(None);
+        };
+        Ok(Some(Ending {
+            job: json(field(end, 0)?)?,
+            first_failure: field::<Option<&str>>(end, 1)?.map(json).transpose()?,
+            last_position: output.first().map_or(Ok(0), |row| field(row, 0))?,
+        }))
+    }
+
     /// The job with up to `limit` of its tasks and attempts, or with those of one task.
     pub async fn describe(&self, job_id: i64, task: Option<i64>, limit: i32) -> Result<Value> {
         let sql = "SELECT sched.describe($1, $2, $3, $4) AS job";
@@ -297,12 +346,12 @@ impl Jobs {
         Ok(rows.pop().unwrap_or_default()["job"].take())
     }
 
-    /// A standing call that has a result at once, and whenever the job's output has grown.
-    pub fn watch_output(&self, job_id: i64) -> StandingCall {
-        let sql = "SELECT last_position FROM sched.output_size WHERE job_id = $1 AND pool = $2";
-        let params: OwnedParams = vec![Box::new(job_id), Box::new(self.pool)];
+    /// A standing call that has a result at once, and whenever the job's state has changed.
+    pub fn watch_state(&self, job_id: i64) -> StandingCall {
+        let sql = "SELECT state, running FROM sched.job WHERE pool = $1 AND job_id = $2";
+        let params: OwnedParams = vec![Box::new(self.pool), Box::new(job_id)];
         let options = StandOptions::default().credits(1).or_repeat();
-        self.client.watch(job_id, sql, params, options)
+        self.client.watch(self.pool, sql, params, options)
     }
 
     /// The next chunks after `position`, of one task or of all. Waits up to `wait` for the first.
@@ -315,12 +364,6 @@ impl Jobs {
     ) -> Result<Vec<Chunk>> {
         let sql = "SELECT * FROM sched.read_output($1, $2, $3, $4, $5)";
         let params: Params<'_> = &[&job_id, &self.pool, &position, &wait.as_secs_f64(), &task];
-        // A call's result is stored for retries, so the chunks are fetched by a read.
-        if !wait.is_zero() {
-            let sql = "SELECT count(*) FROM sched.read_output($1, $2, $3, $4, $5)";
-            self.client.call_waiting(job_id, sql, params, wait).await?;
-        }
-        let params: Params<'_> = &[&job_id, &self.pool, &position, &0.0_f64, &task];
         let chunk = |row: &Row| {
             Ok(Chunk {
                 position: field(row, 0)?,
@@ -330,7 +373,7 @@ impl Jobs {
                 data: field(row, 4)?,
             })
         };
-        let rows = self.client.read(job_id, sql, params).await?;
+        let rows = self.client.read_waiting(job_id, sql, params, wait).await?;
         rows.iter().map(chunk).collect()
     }
 }

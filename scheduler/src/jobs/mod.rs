@@ -10,4 +10,4 @@ pub mod slurm;
 pub mod spec;
 pub mod variables;
 
-pub use client::{Chunk, Jobs, failure, has_ended, is_not_installed};
+pub use client::{Chunk, Ending, Jobs, failure, has_ended, is_not_installed};

@@ -106,6 +106,8 @@ struct Inner {
     anywhere: Lane,
     /// Lanes on which nobody waits now, by partition.
     waiting: Mutex<Vec<(usize, Lane)>>,
+    /// The same, without sessions.
+    waiting_reads: Mutex<Vec<(usize, Lane)>>,
     feeds: feed::Feeds,
     in_flight: Semaphore,
     cache: Option<Arc<Cache>>,
@@ -127,8 +129,14 @@ impl Client {
         Self::connect_boxed(target, options, true).await
     }
 
-    /// Connects for a few calls, without asking who leads. The node forwards the calls, and
-    /// [`Self::topology`] is incomplete, until the client has refreshed it in the background.
+    /// Connects for a command, which may need only a few statements.
+    ///
+    /// The client does not ask who leads. It sends all reads over its first connection and all calls
+    /// over a second one, and the node forwards them. It prepares a statement only for its second
+    /// run. After a second, 16 statements or a failure, it asks for the leaders and routes as any
+    /// client does. Until then, [`Self::topology`] has no leaders, and no node that is alive.
+    ///
+    /// With a server that announces no cluster, this is the same as [`Self::connect_with`].
     pub async fn connect_briefly(target: &Target, options: Options) -> Result<Self> {
         Self::connect_boxed(target, options, false).await
     }
@@ -144,22 +152,29 @@ impl Client {
 
     async fn open(target: &Target, options: Options, routes: bool) -> Result<Self> {
         let seeds = target.endpoints(&options.application_name, options.connect_timeout);
-        let mut nodes = seeds.len();
-        let cluster = Cluster::discover(seeds).await?;
-        if routes {
+        let mut cluster = Cluster::discover(seeds, !routes).await?;
+        let is_brief = !cluster.is_routed();
+        let first_connection = if is_brief {
+            cluster.take_connection()
+        } else {
             cluster.refresh().await?;
-            nodes = cluster.topology().nodes.len();
-        }
+            None
+        };
+        let nodes = cluster.topology().nodes.len();
         let is_kernel = cluster.kind() == ServerKind::KernelDb;
         let shared = Arc::new(Shared {
             cluster: Arc::new(cluster),
             job: None,
+            is_brief,
             deadline: options.deadline,
             pings: (nodes > 1).then(|| Arc::new(Pings::new(options.ping_timeout))),
             retries: AtomicU64::new(0),
             connects: AtomicU64::new(0),
         });
         let client = Self::over(shared, &options, cache_of(&options, is_kernel)?);
+        if let Some(connection) = first_connection {
+            client.inner.reads.of_slot(0).adopt(connection);
+        }
         if is_kernel {
             follow_leaders(&client.inner);
         }
@@ -205,6 +220,7 @@ impl Client {
             reads,
             anywhere,
             waiting: Mutex::default(),
+            waiting_reads: Mutex::default(),
             feeds: feed::Feeds::default(),
             in_flight,
             cache,
@@ -223,7 +239,7 @@ impl Client {
         sql: &str,
         params: Params<'_>,
     ) -> Result<Vec<Row>> {
-        let slot = key.into().slot();
+        let slot = self.inner.shared.cluster.route(key.into().slot());
         let _permit = self.permit().await?;
         self.inner
             .calls
@@ -239,7 +255,8 @@ impl Client {
         sql: &str,
         params: Params<'_>,
     ) -> Result<Rows> {
-        let lane = self.inner.lean_calls.of_slot(key.into().slot());
+        let slot = self.inner.shared.cluster.route(key.into().slot());
+        let lane = self.inner.lean_calls.of_slot(slot);
         let _permit = self.permit().await?;
         lane.query_waiting(sql, params, Repeatable::No, Duration::ZERO)
             .await
@@ -266,7 +283,7 @@ impl Client {
         sql: &str,
         params: Params<'_>,
     ) -> Result<Vec<Row>> {
-        let slot = key.into().slot();
+        let slot = self.inner.shared.cluster.route(key.into().slot());
         let _permit = self.permit().await?;
         let lanes = if self.inner.reads.lanes.is_empty() {
             &self.inner.calls
@@ -414,7 +431,12 @@ impl Client {
     /// Runs one statement that does not write, over as many partitions as it touches.
     pub async fn read_all(&self, sql: &str, params: Params<'_>) -> Result<Vec<Row>> {
         let _permit = self.permit().await?;
-        let read = self.inner.anywhere.query(sql, params, Repeatable::Yes);
+        let lane = if self.inner.shared.cluster.is_routed() {
+            &self.inner.anywhere
+        } else {
+            self.inner.reads.of_slot(0)
+        };
+        let read = lane.query(sql, params, Repeatable::Yes);
         read.await.map_err(of_read)
     }
 
@@ -450,7 +472,7 @@ impl Client {
         self.inner.shared.cluster.login()
     }
 
-    /// The server's `version()`.
+    /// The server's `version()`. A brief client may have only the part that names the kernel.
     pub fn version(&self) -> &str {
         self.inner.shared.cluster.version()
     }
@@ -549,9 +571,9 @@ impl<W: Wire> Lanes<W> {
 /// Looks for moved leaders until the last handle of the client is gone. A node pushes its changes.
 /// The client also asks it every second, because a node that hangs pushes nothing.
 fn follow_leaders(inner: &Arc<Inner>) {
+    let mut pushes = Arc::clone(&inner.shared.cluster.wants_routes);
     let inner = Arc::downgrade(inner);
     tokio::spawn(async move {
-        let mut pushes = Arc::default();
         let mut pause = FOLLOW_INTERVAL;
         loop {
             let _ = tokio::time::timeout(pause, tokio::sync::Notify::notified(&pushes)).await;

@@ -3,6 +3,7 @@
 //! A kernel cluster tells it in `dbos.nodes` and `dbos.partitions`; any node can be asked. A plain PostgreSQL is one node
 //! and one partition. What is known may be out of date: it only decides where a request is tried first.
 
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -10,6 +11,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::{Notify, watch};
 use tokio_postgres::SimpleQueryMessage;
 
+use crate::announcement::Announcement;
 use crate::connection::{Connection, lock};
 use crate::error::{Error, Result};
 use crate::login::first_login;
@@ -21,6 +23,9 @@ use crate::target::Endpoint;
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_millis(50);
 /// A node that does not tell in this time is passed over.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// After so many statements, a brief client gains more from knowing the leaders than asking costs.
+const UNROUTED_STATEMENTS_MAX: u32 = 16;
 
 /// A client asks in full after this time, even if the node's marks show no change.
 const MARKS_TRUSTED: Duration = Duration::from_secs(60);
@@ -79,6 +84,11 @@ pub struct Cluster {
     control: tokio::sync::Mutex<Control>,
     /// Counts the times when the cluster may have been written to.
     writes: watch::Sender<u64>,
+    /// False while the topology is only what a node has announced.
+    is_routed: AtomicBool,
+    unrouted_statements: AtomicU32,
+    /// Gets a permit when a brief client should ask for the leaders.
+    pub wants_routes: Arc<Notify>,
 }
 
 struct Control {
@@ -98,10 +108,11 @@ struct Marks {
 
 impl Cluster {
     /// Connects to the first seed that answers and learns what it is. The topology is one partition
-    /// without a leader until the first `refresh`.
-    pub async fn discover(mut seeds: Vec<Endpoint>) -> Result<Self> {
-        let attempts = seeds.iter().map(open_and_identify).collect();
-        let (connection, version) = first_login(attempts).await?;
+    /// without a leader until the first `refresh`. With `is_brief`, a node's announcement replaces the
+    /// query for its version, and gives the first topology.
+    pub async fn discover(mut seeds: Vec<Endpoint>, is_brief: bool) -> Result<Self> {
+        let attempts = seeds.iter().map(|seed| open_and_identify(seed, is_brief));
+        let (connection, version, announced) = first_login(attempts.collect()).await?;
         // New connections try this server first. Of several PostgreSQL servers it is the primary.
         let found = seeds.iter().position(|seed| seed == connection.endpoint());
         seeds.rotate_left(found.unwrap_or(0));
@@ -114,14 +125,38 @@ impl Cluster {
         Ok(Self {
             kind: ServerKind::of(&version)?,
             version,
-            topology: Mutex::new(Arc::new(Topology {
+            is_routed: AtomicBool::new(announced.is_none()),
+            unrouted_statements: AtomicU32::new(0),
+            wants_routes: Arc::default(),
+            topology: Mutex::new(Arc::new(announced.unwrap_or_else(|| Topology {
                 nodes: Vec::new(),
                 leaders: vec![None],
-            })),
+            }))),
             seeds,
             control: tokio::sync::Mutex::new(control),
             writes: watch::Sender::new(0),
         })
+    }
+
+    /// False while a brief client sends all statements to the node that it has reached first.
+    pub fn is_routed(&self) -> bool {
+        self.is_routed.load(Ordering::Relaxed)
+    }
+
+    /// The slot whose lanes take a statement on `slot`. Until the leaders are known, that is slot 0.
+    pub fn route(&self, slot: u16) -> u16 {
+        if self.is_routed() {
+            return slot;
+        }
+        if self.unrouted_statements.fetch_add(1, Ordering::Relaxed) == UNROUTED_STATEMENTS_MAX {
+            self.wants_routes.notify_one();
+        }
+        0
+    }
+
+    /// Gives away the connection of `discover`. The next `refresh` opens another.
+    pub fn take_connection(&mut self) -> Option<Connection> {
+        self.control.get_mut().connection.take()
     }
 
     pub fn login(&self) -> &crate::Login {
@@ -223,6 +258,7 @@ impl Cluster {
         control.connection = Some(connection);
         control.refreshed = Some(Instant::now());
         *lock(&self.topology) = Arc::new(topology);
+        self.is_routed.store(true, Ordering::Relaxed);
         Ok(())
     }
 
@@ -361,14 +397,22 @@ fn kind_of(version: &str) -> ServerKind {
     }
 }
 
-/// Opens a connection and returns it with the server's `version()`.
-async fn open_and_identify(seed: &Endpoint) -> Result<(Connection, String)> {
+/// Opens a connection and returns it with the server's `version()`. With `is_brief`, it takes that
+/// from a node's announcement, and returns the announced topology too.
+async fn open_and_identify(
+    seed: &Endpoint,
+    is_brief: bool,
+) -> Result<(Connection, String, Option<Topology>)> {
     let connection = <Connection>::open(seed, None).await;
     let connection = connection.map_err(Failure::into_error)?;
+    let announced = connection.wire.announcement.as_deref().filter(|_| is_brief);
+    if let Some(Announcement { version, topology }) = announced.and_then(Announcement::parse) {
+        return Ok((connection, version, Some(topology)));
+    }
     let messages = connection.simple_query("SELECT version()").await;
     let rows = rows_of(messages.map_err(Failure::into_error)?);
     let version = rows.first().and_then(|row| row[0].clone());
-    Ok((connection, version.unwrap_or_default()))
+    Ok((connection, version.unwrap_or_default(), None))
 }
 
 async fn open_and_ask(way: &Endpoint) -> Result<(Topology, Connection)> {

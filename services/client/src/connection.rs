@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use futures::future::BoxFuture;
 use tokio_postgres::SimpleQueryMessage;
 use tokio_postgres::types::ToSql;
@@ -60,6 +60,8 @@ pub struct Connection<W: Wire = Library> {
     endpoint: Endpoint,
     session: Option<u128>,
     statements: Mutex<HashMap<Box<str>, Arc<Prepared<W>>>>,
+    /// The texts that have been sent without being prepared.
+    unprepared: Mutex<HashSet<Box<str>>>,
     /// The number the server will give the next request; `None` when that is not known.
     next: Mutex<Option<u64>>,
     /// Locked after `next`.
@@ -80,8 +82,13 @@ impl<W: Wire> Connection<W> {
     async fn open_for(endpoint: &Endpoint, session: Option<SessionStart>) -> Result<Self, Failure> {
         let mut login = endpoint.login.clone();
         if let Some(SessionStart { id, next }) = session {
+            let order = if endpoint.keeps_order {
+                "connection"
+            } else {
+                "partition"
+            };
             login.add_options(&format!(
-                "-c dbos.session={id:032x} -c dbos.request={next} -c dbos.pipeline_order=partition"
+                "-c dbos.session={id:032x} -c dbos.request={next} -c dbos.pipeline_order={order}"
             ));
         }
         if let Some(partition) = endpoint.partition {
@@ -97,6 +104,7 @@ impl<W: Wire> Connection<W> {
             endpoint: endpoint.clone(),
             session: session.map(|s| s.id),
             statements: Mutex::default(),
+            unprepared: Mutex::default(),
             next: Mutex::new(session.map(|s| s.next)),
             window: Mutex::new(Window::new()),
             retired: AtomicBool::new(false),
@@ -148,6 +156,22 @@ impl<W: Wire> Connection<W> {
         });
         statements.insert(sql.into(), prepared.clone());
         Ok(prepared)
+    }
+
+    /// A statement whose text goes out with its parameters, which saves the round trip of `prepare`.
+    /// None if the text has run here before, or if the parameters do not show their types.
+    pub fn unprepared(&self, sql: &str, params: Params<'_>) -> Option<Arc<Prepared<W>>> {
+        if lock(&self.statements).contains_key(sql) {
+            return None;
+        }
+        let mut sent = lock(&self.unprepared);
+        if sent.len() >= STATEMENTS_MAX || !sent.insert(sql.into()) {
+            return None;
+        }
+        Some(Arc::new(Prepared {
+            statement: W::unprepared(sql, params)?,
+            counting: AtomicU8::new(COUNTING_UNKNOWN),
+        }))
     }
 
     /// Asks the server, once, to send the results of pipelined calls together.

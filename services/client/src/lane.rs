@@ -10,6 +10,7 @@
 //! one that was sent before under the old session is of unknown outcome.
 
 mod attempt;
+mod brief;
 mod held;
 mod pair;
 
@@ -39,6 +40,8 @@ pub struct Shared {
     pub cluster: Arc<Cluster>,
     /// See [`Client::for_job`](crate::Client::for_job).
     pub job: Option<crate::attribution::Job>,
+    /// See [`Client::connect_briefly`](crate::Client::connect_briefly).
+    pub is_brief: bool,
     /// From the first attempt to the last.
     pub deadline: Duration,
     /// None if there is no other node to try.
@@ -209,7 +212,10 @@ impl<W: Wire> Lane<W> {
             .or_else(|| self.current_session());
         let connection = self.connection(session.as_ref()).await?;
         let connection = attempt.uses(connection);
-        let prepared = connection.prepare(sql).await?;
+        let prepared = match self.unprepared(connection, sql, params) {
+            Some(statement) => statement,
+            None => connection.prepare(sql).await?,
+        };
         let result = match session {
             Some(session) if !prepared.is_uncounted() => {
                 if ticket.is_none() {
@@ -332,6 +338,7 @@ impl<W: Wire> Lane<W> {
         if let Some(job) = self.shared.job {
             endpoint.login.act_for_job(job);
         }
+        endpoint.keeps_order = self.shared.is_brief;
         *attempt += 1;
         let start = session.map(|s| SessionStart {
             id: s.id,

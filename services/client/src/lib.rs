@@ -6,6 +6,8 @@
 //!   On a cluster a call goes straight to the leader of its key's partition and follows it when it moves; calls are
 //!   numbered within a session, so that one whose outcome is unknown is retried and runs at most once (I11).
 //!   A slow call is not repeated while its node responds to pings.
+//! * [`Client::connect_briefly`]: a client for a command, which starts with the fewest connections and
+//!   round trips.
 //! * [`Client::call_rows`]: as `call`, over a lean connection that costs the client less.
 //! * [`Client::stand`] and [`Client::watch`]: a [`StandingCall`] gets results as the leader commits them.
 //! * [`Options`]: connections, calls in flight, deadline. [`Stats`]: retries and reconnects so far, for benchmarks.
@@ -23,6 +25,7 @@
 //!
 //! Left out: transaction blocks, COPY, notifications.
 
+mod announcement;
 mod answer;
 pub mod attribution;
 mod cache;
@@ -76,6 +79,6 @@ pub use stagger::first_success;
 pub use target::{RELAY_DIRECTORY, Target};
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::{FromSql, ToSql};
-pub use transport::{Connected, Transport};
+pub use transport::{Connected, LocalNode, Transport};
 #[doc(hidden)]
 pub use wire::sending_here;

@@ -28,6 +28,8 @@ pub(crate) struct Endpoint {
     pub node_id: Option<i32>,
     /// The node serves the connection on the event loop of this partition.
     pub partition: Option<u32>,
+    /// The statements of a session take effect in the order sent, also in different partitions.
+    pub keeps_order: bool,
     pub login: Login,
 }
 
@@ -114,6 +116,7 @@ impl Target {
             Endpoint {
                 node_id: None,
                 partition: None,
+                keeps_order: false,
                 login,
             }
         };
@@ -172,6 +175,7 @@ impl Endpoint {
         Some(Self {
             node_id: Some(node_id),
             partition: None,
+            keeps_order: false,
             login,
         })
     }

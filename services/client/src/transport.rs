@@ -5,7 +5,8 @@
 //! bypasses a proxy or a forwarded port. It sends nothing on the socket before the operating system
 //! has confirmed the process id, so another process that has taken the name receives nothing.
 //!
-//! The process remembers the offers, and opens later connections without TCP.
+//! The process remembers the offers, and opens later connections without TCP. A command on a local
+//! cluster knows the offers from the cluster's files ([`LocalNode`]), and needs no TCP at all.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -133,11 +134,41 @@ impl Transport {
     }
 }
 
+/// A node on this machine, as the files of its cluster describe it.
+pub struct LocalNode {
+    /// Its TCP listener.
+    pub address: SocketAddr,
+    pub pid: i32,
+    /// The Unix user who owns the cluster.
+    pub uid: u32,
+    /// Its setting of this name.
+    pub socket_directory: String,
+}
+
+impl LocalNode {
+    /// Makes this process try the node's Unix socket first, as if the node had offered it.
+    pub fn prefer_socket(self) {
+        let port = self.address.port();
+        let offer = Offer {
+            address: self.address,
+            pid: self.pid,
+            uid: Some(self.uid),
+            name: format!("{}/.s.PGSQL.{port}", self.socket_directory),
+        };
+        let host = self.address.ip().to_string();
+        if !self.socket_directory.is_empty() && offer.is_for(&host, port) {
+            lock(&OFFERS).insert((host, port), offer);
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Offer {
     /// The node's TCP listener.
     address: SocketAddr,
     pid: i32,
+    /// The owner of a [`LocalNode`]. A pid from a file may have passed to another user's process.
+    uid: Option<u32>,
     /// A path, or `@` and an abstract name.
     name: String,
 }
@@ -148,6 +179,7 @@ impl Offer {
         let offer = Self {
             address: fields.next()?.parse().ok()?,
             pid: fields.next()?.parse().ok()?,
+            uid: None,
             name: fields.next()?.to_owned(),
         };
         let file = format!("/.s.PGSQL.{}", offer.address.port());
@@ -182,7 +214,11 @@ impl Offer {
             Some(name) => UnixStream::connect(format!("\0{name}{suffix}")).await?,
             None => UnixStream::connect(format!("{}{suffix}", self.name)).await?,
         };
-        if stream.peer_cred()?.pid() != Some(self.pid) {
+        let listener = stream.peer_cred()?;
+        let is_of_owner = self
+            .uid
+            .is_none_or(|uid| [uid, 0].contains(&listener.uid()));
+        if listener.pid() != Some(self.pid) || !is_of_owner {
             return Err(std::io::Error::other("another process listens on it"));
         }
         Ok(stream)

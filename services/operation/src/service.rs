@@ -57,8 +57,8 @@ pub async fn connect_to(
 }
 
 /// A client for a few calls. See [`Client::connect_briefly`].
-pub async fn brief_client(target: &dyn Servers) -> Result<Client> {
-    let connected = Client::connect_briefly(&servers(&target.urls()?)?, options()).await;
+pub async fn brief_client(target: &dyn Servers, options: Options) -> Result<Client> {
+    let connected = Client::connect_briefly(&servers(&target.urls()?)?, options).await;
     connected.map_err(|error| not_connected(error, target))
 }
 

@@ -23,6 +23,8 @@ use kernel_sql::syntax::admin::Admin;
 const ID_EPOCH_US: i64 = 1_577_836_800_000_000;
 /// The low bits of a transaction id are those of the node's id.
 const ID_NODE_BITS: u32 = 12;
+/// A client needs only one node that responds to find all the others.
+const ANNOUNCED_NODES_MAX: usize = 7;
 
 impl Parts {
     /// A connection keeps its branch open. The trunk's gateway would refuse its statements.
@@ -36,6 +38,19 @@ impl Parts {
 impl Backend for Parts {
     fn pids(&self) -> std::ops::RangeInclusive<i32> {
         gateway::pids_of(self.cluster.config.node_id)
+    }
+
+    /// The version, the number of partitions, and `ID=ADDRESS` of some nodes, with spaces between
+    /// them. With these, a command can begin without a query that involves all nodes.
+    fn announcement(&self) -> Option<(&'static str, String)> {
+        let placement = &self.cluster.placement;
+        let mut fields = vec![
+            env!("CARGO_PKG_VERSION").to_owned(),
+            placement.partitions().to_string(),
+        ];
+        let nodes = placement.nodes().into_iter().take(ANNOUNCED_NODES_MAX);
+        fields.extend(nodes.map(|node| format!("{}={}", node.id, node.sql)));
+        Some(("dbos.cluster", fields.join(" ")))
     }
 
     fn admit(&self, login: &pg::Login) -> LocalBoxFuture<'static, Result<pg::Admission>> {

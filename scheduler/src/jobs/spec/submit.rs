@@ -19,9 +19,6 @@ impl JobSpec {
     /// Chooses a shard if there is none, checks that the job's branch exists, and omits the password.
     /// [`JobSpec::submit`] does this itself; the job of a schedule needs it too.
     pub async fn fit(&mut self, jobs: &Jobs) -> Result<()> {
-        if self.shard.is_none() {
-            self.shard = home_partition(jobs, self.user.as_deref()).await;
-        }
         if let Some(Isolation::Branch(name)) = &self.task.isolation
             && jobs.client().kind() == ServerKind::KernelDb
         {
@@ -31,7 +28,14 @@ impl JobSpec {
                 _ => error.into(),
             })?;
         }
-        self.tell_of_rules(jobs).await;
+        let shard = async {
+            match self.shard {
+                None => home_partition(jobs, self.user.as_deref()).await,
+                chosen => chosen,
+            }
+        };
+        // Both reads share a round trip.
+        (self.shard, ()) = tokio::join!(shard, self.tell_of_rules(jobs));
         self.omit_password(jobs).await
     }
 }

@@ -21,7 +21,7 @@ use cli_console::{TargetArgs, block_on};
 use dbfs::Right;
 use dbfs::posix::{Changes, Inode, Volume};
 use dbos_client::Client;
-use dbos_operation::service::{self, client_with};
+use dbos_operation::service::{self, brief_client};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 
@@ -53,7 +53,7 @@ async fn run(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Res
     {
         options.deadline = LONG_STATEMENT;
     }
-    let client = client_with(target, options).await?;
+    let client = brief_client(target, options).await?;
     let actor = Actor::new(&client, user).await?;
     if let FsCommand::Share { .. } | FsCommand::Unshare { .. } | FsCommand::Shares { .. } = command
     {

@@ -36,6 +36,10 @@ pub async fn cat(tree: &Tree, path: &str, offset: u64, length: Option<u64>) -> R
         written(out.write_all(&data))?;
         at += data.len() as i64;
         left -= data.len() as i64;
+        // A short read at the known size has met the file's end.
+        if data.len() < CHUNK && at == before.size {
+            break;
+        }
     }
     Ok(())
 }

@@ -1,12 +1,13 @@
 //! Calls that may wait in the server. Each has a connection to itself, because replies come in
 //! order. The connections are retained for further waits.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures::future::join;
 use tokio_postgres::Row;
 
-use super::{Client, lane_of_calls};
+use super::{Client, lane_of_calls, of_read};
 use crate::cluster::{Place, ServerKind};
 use crate::connection::{Params, lock};
 use crate::error::Result;
@@ -94,15 +95,81 @@ impl Client {
         results
     }
 
+    /// As [`Client::call_waiting`], of a statement that does not write. The server stores no result
+    /// for a retry, so the result may be large.
+    pub async fn read_waiting<'a>(
+        &self,
+        key: impl Into<PartitionKey<'a>>,
+        sql: &str,
+        params: Params<'_>,
+        wait: Duration,
+    ) -> Result<Vec<Row>> {
+        let key = key.into();
+        if wait.is_zero() {
+            return self.read(key, sql, params).await;
+        }
+        let partition = self.partition(key);
+        let _permit = self.permit().await?;
+        let shared = &self.inner.shared;
+        let lane = take_idle(&self.inner.waiting_reads, partition).unwrap_or_else(|| {
+            let lane = Lane::without_session(shared.clone(), place_of(partition), Repeatable::Yes);
+            if !shared.cluster.is_routed() {
+                lane.take_over(self.inner.reads.of_slot(0));
+            }
+            lane
+        });
+        let mut unfinished = HangUp(Some(&lane));
+        let result = lane.query_waiting(sql, params, Repeatable::Yes, wait).await;
+        unfinished.0 = None;
+        drop(unfinished);
+        lock(&self.inner.waiting_reads).push((partition, lane));
+        result.map_err(of_read)
+    }
+
+    /// Runs `waiting`, which may wait up to `wait` in the server, and then `next`. Neither may write,
+    /// and their results must be small. A brief client needs one round trip for both.
+    pub async fn wait_and_read(
+        &self,
+        waiting: Call<'_>,
+        next: Call<'_>,
+        wait: Duration,
+    ) -> Result<[Vec<Row>; 2]> {
+        if !self.inner.shared.is_brief {
+            let first = self.read_waiting(waiting.key, waiting.sql, waiting.params, wait);
+            let first = first.await?;
+            let second = self.read(next.key, next.sql, next.params).await?;
+            return Ok([first, second]);
+        }
+        let partition = self.partition(waiting.key);
+        let _permit = self.permit().await?;
+        let lane = self.waiting_lane(partition);
+        let mut unfinished = HangUp(Some(&lane));
+        let results = lane.read_in_order(&[waiting, next], wait).await;
+        unfinished.0 = None;
+        drop(unfinished);
+        lock(&self.inner.waiting).push((partition, lane));
+        let mut results = results.map_err(of_read)?.into_iter();
+        Ok([(); 2].map(|()| results.next().unwrap_or_default()))
+    }
+
     /// Takes an idle lane to the partition, or makes one.
     fn waiting_lane(&self, partition: usize) -> Lane {
-        let mut waiting = lock(&self.inner.waiting);
-        match waiting.iter().position(|(of, _)| *of == partition) {
-            Some(at) => waiting.swap_remove(at).1,
-            None => {
-                let place = Place::Partition(u32::try_from(partition).unwrap_or(0));
-                lane_of_calls(&self.inner.shared, place)
+        take_idle(&self.inner.waiting, partition).unwrap_or_else(|| {
+            let lane = lane_of_calls(&self.inner.shared, place_of(partition));
+            if !self.inner.shared.cluster.is_routed() {
+                lane.take_over(self.inner.calls.of_slot(0));
             }
-        }
+            lane
+        })
     }
+}
+
+fn take_idle(lanes: &Mutex<Vec<(usize, Lane)>>, partition: usize) -> Option<Lane> {
+    let mut lanes = lock(lanes);
+    let at = lanes.iter().position(|(of, _)| *of == partition)?;
+    Some(lanes.swap_remove(at).1)
+}
+
+fn place_of(partition: usize) -> Place {
+    Place::Partition(u32::try_from(partition).unwrap_or(0))
 }

@@ -510,17 +510,12 @@ impl Wire for Lean {
 /// The types of the parameters and of the columns of a statement that has a type of the user's.
 /// tokio-postgres reads those from the catalogue, over a connection of its own.
 async fn user_types(sql: &str, endpoint: &Endpoint) -> Result<(Vec<Type>, Vec<Type>), WireError> {
-    let prepared = async {
-        Connection::<Library>::open(endpoint, None)
-            .await?
-            .prepare(sql)
-            .await
-    };
-    let prepared = prepared.await.map_err(|failure| match failure {
+    let opened = Connection::<Library>::open(endpoint, None).await;
+    let connection = opened.map_err(|failure| match failure {
         Failure::Answered(error) => WireError::Server(error),
         failure => WireError::Closed(failure.into_error().to_string()),
     })?;
-    let statement = &prepared.statement;
+    let statement = connection.wire.client.prepare(sql).await?;
     let columns = statement
         .columns()
         .iter()

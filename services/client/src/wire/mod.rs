@@ -68,6 +68,11 @@ pub trait Wire: Dial + Sync + 'static {
         endpoint: &Endpoint,
     ) -> impl Future<Output = Result<Self::Statement, WireError>> + Send;
 
+    /// A statement for one `query` with `params`, which needs no `prepare`.
+    fn unprepared(_sql: &str, _params: Params<'_>) -> Option<Self::Statement> {
+        None
+    }
+
     fn query(
         &self,
         statement: &Self::Statement,

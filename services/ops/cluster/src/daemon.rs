@@ -41,9 +41,14 @@ pub struct Daemon {
 impl Daemon {
     /// Its pid if it is running or paused, even if its starter died before writing the pid file.
     pub fn pid(&self) -> Option<u32> {
-        let recorded = read_pid(&self.pid_path).filter(|pid| runs(*pid, &self.args));
+        let recorded = self.recorded_pid();
         let is_it = |pid: &u32| command_line(*pid).is_ok_and(|line| has_args(&line, &self.args));
         recorded.or_else(|| all_pids().find(is_it))
+    }
+
+    /// As [`Daemon::pid`], without a search among all processes.
+    pub fn recorded_pid(&self) -> Option<u32> {
+        read_pid(&self.pid_path).filter(|pid| runs(*pid, &self.args))
     }
 
     /// A command that stops a process removes its pid file.

@@ -5,9 +5,10 @@
 use std::fmt::{Display, Formatter};
 use std::fs::File;
 use std::net::TcpStream;
+use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
-use dbos_client::{Login, whole_urls, without_password};
+use dbos_client::{LocalNode, Login, whole_urls, without_password};
 use dbos_operation::{Failure, Result, Servers};
 use dbos_text::removed_variable;
 
@@ -166,6 +167,7 @@ impl Servers for Target {
             None => {
                 let spec = ClusterSpec::existing(self.local_name().unwrap_or_default())?;
                 refuse_other_listener(&spec)?;
+                prefer_socket(&spec);
                 Ok(spec.urls())
             }
         }
@@ -181,6 +183,22 @@ impl Servers for Target {
             self.flags()
         ))
     }
+}
+
+/// Spares a command the TCP connection on which the first node would offer its Unix socket.
+fn prefer_socket(spec: &ClusterSpec) -> Option<()> {
+    let node = spec.ids().first().copied().filter(|_| !spec.secure)?;
+    let node = LocalNode {
+        address: spec.sql_address(node),
+        pid: process::daemon(spec, node)
+            .recorded_pid()?
+            .try_into()
+            .ok()?,
+        uid: std::fs::metadata(&spec.data).ok()?.uid(),
+        socket_directory: spec.load_config(node).ok()?.socket_directory,
+    };
+    node.prefer_socket();
+    Some(())
 }
 
 /// Fails if the cluster is down and its ports lead elsewhere, as to a cluster of another

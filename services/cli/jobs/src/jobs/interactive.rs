@@ -12,7 +12,7 @@ use scheduler::steps::{Launch, Place, Step, Task};
 use super::job::{outcome, patiently, wait_for_end};
 
 const ALLOCATION: &str = "SELECT * FROM sched.allocation($1, sched.proof($1), $2)";
-const POLL_MAX: Duration = Duration::from_millis(500);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How long a step may go on printing after its job has ended, and how long a job may outlast a step
 /// that has failed.
 const LAST_WORDS: Duration = Duration::from_secs(2);
@@ -72,7 +72,7 @@ pub async fn with_job(
     let work = async {
         let granted = tokio::select! {
             granted = await_start(jobs, job_id) => granted?,
-            _ = super::run::explain_wait(jobs, job_id) => return Err(Failure::interrupted()),
+            never = super::run::explain_wait(jobs, job_id) => match never {},
             () = interrupts.recv() => return Err(Failure::interrupted()),
         };
         step(granted).await
@@ -92,7 +92,6 @@ pub async fn with_job(
         patiently(|| jobs.cancel(job_id)).await?;
         return result;
     }
-    wait_for_end(jobs, job_id).await?;
     let outcome = outcome(jobs, job_id).await?;
     match result {
         // The scheduler has stopped it, as at its time limit.
@@ -108,7 +107,9 @@ pub async fn with_job(
 }
 
 async fn await_start(jobs: &Jobs, job_id: i64) -> Result<Granted> {
-    let (params, mut pause): (Params<'_>, _) = (&[&job_id], Duration::from_millis(5));
+    let params: Params<'_> = &[&job_id];
+    // It registers only if the job does not start at once.
+    let mut changes = jobs.watch_state(job_id);
     loop {
         if let Some(row) = patiently(|| jobs.execute(ALLOCATION, params)).await?.pop() {
             return Ok(Granted {
@@ -117,7 +118,9 @@ async fn await_start(jobs: &Jobs, job_id: i64) -> Result<Granted> {
                 key: field(&row, 1)?,
             });
         }
-        tokio::time::sleep(pause).await;
-        pause = POLL_MAX.min(pause * 2);
+        // The call above reports an error that lasts, and waits for a database that is away.
+        if changes.next().await.is_err() {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
     }
 }

@@ -10,12 +10,12 @@ use dbos_client::{Class, Params};
 use dbos_operation::{Failure, Result, TRY_AGAIN};
 use dbos_text::escape;
 use scheduler::jobs::spec::JobSpec;
-use scheduler::jobs::{Jobs, has_ended};
+use scheduler::jobs::{Ending, Jobs, has_ended};
 use serde_json::{Value, json};
 
 use super::args::{JobCommand, PoolArgs};
 use super::logs::{Printer, Reader};
-use super::{access, connect, failure, grep, show};
+use super::{access, failure, grep, open, show};
 
 /// The longest wait of one call.
 pub const WAIT_STEP: Duration = Duration::from_secs(5);
@@ -23,7 +23,11 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
     let json = args.json;
-    let jobs = &connect(args).await?;
+    let jobs = &open(args).await?;
+    // A submission does this beside its other reads.
+    if !matches!(command, JobCommand::Submit(_)) {
+        jobs.notice_lost_workers().await.map_err(failure)?;
+    }
     match command {
         JobCommand::Submit(options) => {
             let job_id = submit(jobs, options.spec()?).await?;
@@ -91,14 +95,21 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
 }
 
 /// Returns the job's id, and warns if no worker could run it.
-pub async fn submit(jobs: &Jobs, spec: JobSpec) -> Result<i64> {
-    let at = spec.at.clone();
-    let job_id = spec.submit(jobs).await?;
-    if let Some(at) = at.and_then(|at| chrono::DateTime::parse_from_rfc3339(&at).ok()) {
+pub async fn submit(jobs: &Jobs, mut spec: JobSpec) -> Result<i64> {
+    // Their reads share a round trip.
+    let (noticed, fitted) = tokio::join!(jobs.notice_lost_workers(), spec.fit(jobs));
+    noticed.map_err(failure)?;
+    fitted?;
+    let submitted = jobs.submit_with_warning(&spec.to_json()).await;
+    let (job_id, warning) = submitted.map_err(failure)?;
+    if let Some(at) = spec
+        .at
+        .and_then(|at| chrono::DateTime::parse_from_rfc3339(&at).ok())
+    {
         let at = dbos_text::times::shown(at);
         tell(format!("job {job_id} starts no earlier than {at}"));
     }
-    if let Ok(Some(problem)) = jobs.warning(job_id).await {
+    if let Some(problem) = warning {
         tell(format!(
             "warning: job {job_id} waits for a worker that fits: {problem}"
         ));
@@ -175,10 +186,22 @@ pub struct Outcome {
     /// 0 for success. Otherwise the first failed task's code as a shell gives it, or 1.
     pub exit_code: u8,
     pub message: String,
+    /// The position of the last chunk of its output, or 0.
+    pub last_position: i64,
 }
 
+/// Waits for the job to end.
 pub async fn outcome(jobs: &Jobs, id: i64) -> Result<Outcome> {
-    let job = patiently(|| jobs.describe(id, None, 1)).await?;
+    loop {
+        if let Some(ending) = patiently(|| jobs.await_end(id, WAIT_STEP)).await? {
+            return Ok(outcome_of(id, ending));
+        }
+        patiently(|| jobs.notice_lost_workers()).await?;
+    }
+}
+
+fn outcome_of(id: i64, ending: Ending) -> Outcome {
+    let job = ending.job;
     let state = job["state"].as_str().unwrap_or_default().to_owned();
     let mut message = format!("job {id} {state}");
     let mut exit_code = i64::from(state != "succeeded");
@@ -186,8 +209,7 @@ pub async fn outcome(jobs: &Jobs, id: i64) -> Result<Outcome> {
         message += &format!(" ({})", show::counts(&job));
     }
     if job["counts"]["failed"] != 0 {
-        let (sql, params): (_, Params<'_>) = ("SELECT * FROM sched.first_failure($1, $2)", &[&id]);
-        for task in patiently(|| jobs.query(sql, params)).await? {
+        if let Some(task) = ending.first_failure {
             let code = task["exit_code"].as_i64().filter(|code| *code != 0);
             let code = code.or(task["signal"].as_i64().map(|signal| 128 + signal));
             exit_code = code.unwrap_or(1);
@@ -207,11 +229,12 @@ pub async fn outcome(jobs: &Jobs, id: i64) -> Result<Outcome> {
             None => ": a job that it runs after did not succeed".to_owned(),
         };
     }
-    Ok(Outcome {
+    Outcome {
         state,
         exit_code: u8::try_from(exit_code).unwrap_or(1),
         message,
-    })
+        last_position: ending.last_position,
+    }
 }
 
 pub fn failure_text(task: &Value, names_task: bool) -> String {
@@ -253,12 +276,11 @@ async fn wait(jobs: &Jobs, ids: &[i64], timeout: Option<Duration>, json: bool) -
             }
         };
         let ended = tokio::select! {
-            state = wait_for_end(jobs, id) => state.map(drop),
+            outcome = outcome(jobs, id) => outcome,
             () = show_progress => Err(Failure::with_code(TRY_AGAIN, format!("job {id} has not ended yet"))),
         };
         progress.finish_and_clear();
-        ended?;
-        let outcome = outcome(jobs, id).await?;
+        let outcome = ended?;
         if json || outcome.exit_code == 0 {
             let result =
                 json!({"job_id": id, "state": outcome.state, "exit_code": outcome.exit_code});

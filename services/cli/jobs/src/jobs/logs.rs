@@ -14,11 +14,10 @@ use serde_json::json;
 use super::args::OutputArgs;
 use super::grep::Grep;
 use super::integrity::Integrity;
-use super::job::{failure_text, patiently, task_names, wait_for_end};
+use super::job::{Outcome, WAIT_STEP, failure_text, outcome, patiently, task_names};
 
 /// A labelled line that grows longer is printed without waiting for its end.
 pub const LINE_BYTES_MAX: usize = 64 << 10;
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A position in the output of one job.
 pub struct Reader {
@@ -53,34 +52,36 @@ impl Reader {
 
     /// Prints all that is stored.
     pub async fn drain(&mut self, jobs: &Jobs, printer: &mut Printer) -> Result<()> {
-        while self.print_next(jobs, printer).await? {}
+        while self.print_next(jobs, printer, Duration::ZERO).await? {}
         Ok(())
     }
 
-    /// Prints until the job has ended, and returns its state.
-    pub async fn follow(&mut self, jobs: &Jobs, printer: &mut Printer) -> Result<String> {
-        let end = wait_for_end(jobs, self.job_id);
+    /// Prints until the job has ended, and returns its outcome.
+    pub async fn follow(&mut self, jobs: &Jobs, printer: &mut Printer) -> Result<Outcome> {
+        let end = outcome(jobs, self.job_id);
         let print = async {
-            let mut growth = jobs.watch_output(self.job_id);
             loop {
-                // The read reports an error that lasts, and waits for a database that is away.
-                if growth.next().await.is_err() {
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-                self.drain(jobs, printer).await?;
+                self.print_next(jobs, printer, WAIT_STEP).await?;
             }
         };
-        let state = tokio::select! {
-            state = end => state?,
+        let outcome = tokio::select! {
+            outcome = end => outcome?,
             failed = print => return failed,
         };
-        self.drain(jobs, printer).await?;
-        Ok(state)
+        if self.position < outcome.last_position {
+            self.drain(jobs, printer).await?;
+        }
+        Ok(outcome)
     }
 
-    /// Returns false if there was nothing new.
-    async fn print_next(&mut self, jobs: &Jobs, printer: &mut Printer) -> Result<bool> {
-        let read = || jobs.read_output(self.job_id, self.task, self.position, Duration::ZERO);
+    /// Waits up to `wait` for output. Returns false if there was nothing new.
+    async fn print_next(
+        &mut self,
+        jobs: &Jobs,
+        printer: &mut Printer,
+        wait: Duration,
+    ) -> Result<bool> {
+        let read = || jobs.read_output(self.job_id, self.task, self.position, wait);
         let chunks = patiently(read).await?;
         let next = chunks.first().map_or(0, |chunk| chunk.position);
         // With a task chosen, the other tasks' chunks leave gaps too, and all of its own may be gone.

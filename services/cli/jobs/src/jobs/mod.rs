@@ -18,15 +18,19 @@ mod spec;
 mod stale;
 
 use dbos_operation::Result;
+use dbos_operation::service::{brief_client, options as client_options};
 use scheduler::jobs::{Jobs, failure};
 
 use args::PoolArgs;
 
+/// As [`connect`], for a caller that notices lost workers itself.
+async fn open(args: &PoolArgs) -> Result<Jobs> {
+    let client = brief_client(&args.target, client_options()).await?;
+    Ok(Jobs::new(client, args.pool))
+}
+
 async fn connect(args: &PoolArgs) -> Result<Jobs> {
-    let jobs = Jobs::new(
-        dbos_operation::service::client(&args.target).await?,
-        args.pool,
-    );
+    let jobs = open(args).await?;
     jobs.notice_lost_workers().await.map_err(failure)?;
     Ok(jobs)
 }

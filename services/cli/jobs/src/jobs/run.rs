@@ -1,5 +1,6 @@
 //! `dbos run`: submits a job, prints its output, and exits with its code.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use cli_console::exit::tell;
@@ -9,9 +10,9 @@ use serde_json::json;
 
 use super::args::RunArgs;
 use super::integrity::is_device;
-use super::job::{outcome, patiently, submit};
+use super::job::{patiently, submit};
 use super::logs::{Printer, Reader};
-use super::{connect, failure};
+use super::{connect, failure, open};
 
 /// A job that has not started by then is explained.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
@@ -26,38 +27,40 @@ pub async fn run(args: RunArgs) -> Result<()> {
         return super::interactive::run(&connect(&args.pool).await?, spec).await;
     }
     let has_warned = warn_of_input();
-    let jobs = connect(&args.pool).await?;
+    let jobs = open(&args.pool).await?;
     let mut interrupts = Interrupts::listen()?;
     let job_id = submit(&jobs, spec).await?;
     let mut printer = Printer::new(args.style, args.pool.json);
     let mut reader = Reader::new(job_id);
     let followed = tokio::select! {
-        state = reader.follow(&jobs, &mut printer) => state,
+        outcome = reader.follow(&jobs, &mut printer) => outcome,
         () = interrupts.recv() => Err(Failure::interrupted()),
-        never = explain_wait(&jobs, job_id) => never,
+        never = explain_wait(&jobs, job_id) => match never {},
     };
-    // A job must not outlive an interrupt or the reader of its output.
-    if let Err(cause) = followed {
-        let cancel = async {
-            patiently(|| jobs.cancel(job_id)).await?;
-            super::job::wait_for_end(&jobs, job_id).await?;
-            reader.drain(&jobs, &mut printer).await
-        };
-        let hint = tokio::select! {
-            cancelled = cancel => match cancelled {
-                Ok(()) => format!("job {job_id} was cancelled"),
-                Err(_) => format!("`dbos job show {job_id}` shows the job"),
-            },
-            () = interrupts.recv() => format!("job {job_id} may still be running"),
-        };
-        return Err(cause.hint(hint));
-    }
+    let outcome = match followed {
+        Ok(outcome) => outcome,
+        // A job must not outlive an interrupt or the reader of its output.
+        Err(cause) => {
+            let cancel = async {
+                patiently(|| jobs.cancel(job_id)).await?;
+                super::job::wait_for_end(&jobs, job_id).await?;
+                reader.drain(&jobs, &mut printer).await
+            };
+            let hint = tokio::select! {
+                cancelled = cancel => match cancelled {
+                    Ok(()) => format!("job {job_id} was cancelled"),
+                    Err(_) => format!("`dbos job show {job_id}` shows the job"),
+                },
+                () = interrupts.recv() => format!("job {job_id} may still be running"),
+            };
+            return Err(cause.hint(hint));
+        }
+    };
     printer.finish()?;
     // A slow writer may have sent its input only now.
     if !has_warned {
         warn_of_input();
     }
-    let outcome = outcome(&jobs, job_id).await?;
     if args.pool.json {
         let (state, code) = (&outcome.state, outcome.exit_code);
         let mut result = json!({"job_id": job_id, "state": state, "exit_code": code});
@@ -87,8 +90,7 @@ fn warn_of_input() -> bool {
     has_data
 }
 
-/// Never returns.
-pub async fn explain_wait(jobs: &Jobs, job_id: i64) -> Result<String> {
+pub async fn explain_wait(jobs: &Jobs, job_id: i64) -> Infallible {
     tokio::time::sleep(EXPLAIN_AFTER).await;
     let sql = "SELECT w.explanation FROM sched.job j, sched.why($1, $2) w \
                WHERE j.pool = $1 AND j.job_id = $2 AND j.started_at IS NULL LIMIT 1";

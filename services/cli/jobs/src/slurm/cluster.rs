@@ -82,11 +82,7 @@ impl Cluster {
             partitions: Vec<Partition>,
             nodes: Vec<Node>,
         }
-        let client = if has_all_pools {
-            service::client(&Target::from_environment()).await?
-        } else {
-            service::brief_client(&Target::from_environment()).await?
-        };
+        let client = service::brief_client(&Target::from_environment(), service::options()).await?;
         let text: String = first_field(&if has_all_pools {
             client
                 .read_all(

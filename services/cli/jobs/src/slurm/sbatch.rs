@@ -9,7 +9,7 @@ use scheduler::jobs::{Jobs, failure};
 
 use super::cluster::{Cluster, Node};
 use super::variable;
-use crate::jobs::job::{outcome, wait_for_end};
+use crate::jobs::job::outcome;
 
 /// The options that a variable can give, each under its own name or under the one after `=`.
 const FROM_VARIABLES: &str = "account acctg-freq array=ARRAY_INX batch bb=BURST_BUFFER cluster-constraint \
@@ -92,7 +92,7 @@ pub async fn run(mut given: Options) -> Result<u8> {
     if !options.has("wait") {
         return Ok(0);
     }
-    wait_for_end(&jobs, job_id).await?;
+    let outcome = outcome(&jobs, job_id).await?;
     let sql = "SELECT max(exit_code) AS code FROM sched.attempt WHERE pool = $1 AND cause = 'exit' AND job_id = ANY ( \
         $2::int8 || ARRAY(SELECT gang_id FROM sched.task WHERE pool = $1 AND job_id = $2 AND gang_id IS NOT NULL))";
     let highest = jobs
@@ -100,7 +100,7 @@ pub async fn run(mut given: Options) -> Result<u8> {
         .await?
         .pop()
         .and_then(|row| row["code"].as_u64());
-    Ok(if outcome(&jobs, job_id).await?.exit_code == 0 {
+    Ok(if outcome.exit_code == 0 {
         0
     } else {
         highest.unwrap_or(1).max(1) as u8

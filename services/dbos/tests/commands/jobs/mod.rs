@@ -20,6 +20,7 @@ mod services;
 mod slurm;
 mod slurm_commands;
 mod standby;
+mod start_costs;
 mod times;
 mod transcript;
 mod versions;
