@@ -16,7 +16,7 @@ use super::login::Logins;
 use super::order::{AttemptId, Order};
 use super::output::Log;
 use super::owner::{Owner, harmless_variables};
-use super::sandbox::{self, Access, Identity, Sandboxes};
+use super::sandbox::{self, Access, Files, Identity, Sandboxes, Spares};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
 use crate::runner::{Amendments, Cause, Deadline, Ended, Link, Output, Runners, Share, Start};
@@ -41,6 +41,7 @@ pub struct Context {
     pub logins: Logins,
     pub attempts: super::usage::Attempts,
     pub sandboxes: Sandboxes,
+    pub spare_mounts: Spares,
     pub has_provenance: OnceCell<bool>,
     pub lease: watch::Receiver<Deadline>,
     pub events: mpsc::UnboundedSender<Event>,
@@ -180,7 +181,8 @@ async fn prepare(
         if is_atomic {
             let begun =
                 Atomic::begin(context, order.id, identity, start.time_limit, is_reviewed).await?;
-            match Access::provide(&begun.identity, None, wanted, &mut start).await {
+            let files = Files::Private(Some(&context.spare_mounts));
+            match Access::provide(&begun.identity, files, wanted, &mut start).await {
                 Ok(provided) => (access, atomic) = (Some(provided), Some(begun)),
                 Err(error) => {
                     begun.discard().await;
@@ -188,8 +190,8 @@ async fn prepare(
                 }
             }
         } else {
-            let provided =
-                Access::provide(&identity, Some(&context.sandboxes), wanted, &mut start).await?;
+            let files = Files::Shared(&context.sandboxes);
+            let provided = Access::provide(&identity, files, wanted, &mut start).await?;
             if let Some(reason) = access.insert(provided).missing_files() {
                 log.notice(&format!("the task runs without $DBOS_FILES: {reason}"));
             }

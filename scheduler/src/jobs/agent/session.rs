@@ -72,6 +72,7 @@ impl<'a> Session<'a> {
             task_url: options.task_url.clone(),
             logins: Logins::new(worker_id),
             sandboxes: Default::default(),
+            spare_mounts: Default::default(),
             attempts: Default::default(),
             has_provenance: tokio::sync::OnceCell::new(),
             lease: lease.subscribe(),

@@ -1,7 +1,7 @@
 //! The mounts of owners' files: one `dbos fs mount` for each job, which its tasks on a worker share.
 //!
 //! A mount reaches the database through a relay of its own, so provenance names its job. An attempt of
-//! an atomic job has a mount to itself. Each mount connects at its first request, so a task that uses
+//! an atomic job has a mount to itself (`spares`). Each mount connects at its first request, so a task that uses
 //! no files costs the database nothing. A mount that fails then ends, and a later task gets a new one.
 
 use std::collections::HashMap;
@@ -161,9 +161,7 @@ impl Sandboxes {
         let mut idle_polls = 0;
         while idle_polls < IDLE_POLLS {
             sleep(POLL).await;
-            let runs = server
-                .as_mut()
-                .is_some_and(|own| matches!(own.process.try_wait(), Ok(None)));
+            let runs = server.as_mut().is_some_and(Server::is_running);
             let mut jobs = self.jobs();
             let slot = jobs.get(&key).filter(is_own);
             idle_polls = if runs && slot.is_some_and(is_used) {
@@ -184,7 +182,7 @@ impl Sandboxes {
 /// A relay for a client on the worker's side, in a directory of its own.
 pub struct Endpoint {
     pub url: String,
-    _relay: Relay,
+    relay: Relay,
     home: Home,
 }
 
@@ -199,7 +197,7 @@ impl Endpoint {
         );
         Ok(Self {
             url: format!("postgresql://{}@{host}/{database}", super::USER),
-            _relay: Relay::open(identity, sockets.join(SOCKET_NAME), false)?,
+            relay: Relay::open(identity, sockets.join(SOCKET_NAME), false)?,
             home,
         })
     }
@@ -271,11 +269,41 @@ impl Server {
         })
     }
 
-    /// Ends the process. Adds what it prints at its end to `printed`. Fails unless all writes are stored.
-    pub async fn stop(mut self, printed: &mut String) -> io::Result<()> {
+    /// True if the process has served no request, and so knows nothing of its branch. It then reaches
+    /// no branch until [`Server::resume`].
+    pub async fn pause_if_unused(&mut self) -> bool {
+        if self.endpoint.relay.is_used() {
+            return false;
+        }
+        self.endpoint.relay.pause().await;
+        // It may have connected meanwhile, for a process of the task that has been killed.
+        !self.endpoint.relay.is_used() && self.is_running()
+    }
+
+    /// Leads its connections to the branch of `identity`.
+    pub fn resume(&mut self, identity: &Identity) -> io::Result<()> {
+        self.endpoint.relay.serve(identity)
+    }
+
+    pub fn is_running(&mut self) -> bool {
+        matches!(self.process.try_wait(), Ok(None))
+    }
+
+    fn terminate(&self) {
         if let Some(pid) = self.process.id().and_then(|pid| Pid::from_raw(pid as i32)) {
             let _ = kill_process(pid, Signal::TERM);
         }
+    }
+
+    /// For a worker that exits. The process unmounts by itself, which it could not if it were killed.
+    pub fn abandon(self) {
+        self.terminate();
+        std::mem::forget(self.process);
+    }
+
+    /// Ends the process. Adds what it prints at its end to `printed`. Fails unless all writes are stored.
+    pub async fn stop(mut self, printed: &mut String) -> io::Result<()> {
+        self.terminate();
         let ended = async {
             self.output.read_to_string(printed).await?;
             self.process.wait().await

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, copy, sink};
 use tokio::sync::watch;
 
-use super::{Access, Identity};
+use super::{Access, Files, Identity};
 use crate::jobs::spec::{Environment, JobSpec};
 use crate::runner::{Cause, Deadline, Ended, Output, Runners, Sandbox, Start};
 
@@ -62,7 +62,7 @@ impl LocalSandbox {
             branch: Some(branch.to_owned()),
             ..Identity::of(&self.runners)?
         };
-        let access = Access::provide(&identity, None, sandbox, &mut start).await?;
+        let access = Access::provide(&identity, Files::Private(None), sandbox, &mut start).await?;
         let (ended, output) = self.execute(start, capture).await?;
         access.close().await.observed?;
         let status = match (ended.cause, ended.exit_code) {

@@ -6,6 +6,7 @@
 mod files;
 pub mod local;
 mod socket;
+mod spares;
 mod system;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,8 @@ pub use files::{Endpoint, Sandboxes};
 use files::{Mount, Server};
 pub use socket::Identity;
 use socket::Relay;
+pub use spares::Spares;
+use spares::Tenant;
 use system::SystemCopy;
 
 /// The relay ignores the user that a client names.
@@ -42,12 +45,22 @@ const DROPPED: [&str; 9] = [
 ];
 const SYSTEM_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
+/// Where an attempt's mount comes from.
+#[derive(Clone, Copy)]
+pub enum Files<'a> {
+    /// The tasks of a job share one. An attempt also runs without it.
+    Shared(&'a Sandboxes),
+    /// The attempt needs one to itself. If it does not use it, that becomes a spare.
+    Private(Option<&'a Spares>),
+}
+
 /// What lasts for one attempt.
 pub struct Access {
     relay: Relay,
     files: Arc<Mount>,
     /// The mount, if no other attempt shares it.
     server: Option<Server>,
+    spares: Option<(Spares, Tenant)>,
     _system: Option<Arc<SystemCopy>>,
 }
 
@@ -149,28 +162,41 @@ impl Identity {
     }
 }
 
+/// A spare, or else a new mount.
+async fn private_mount(
+    identity: &Identity,
+    account: Option<&Account>,
+    spares: Option<&(Spares, Tenant)>,
+) -> io::Result<(Arc<Mount>, Server)> {
+    if let Some((spares, tenant)) = spares
+        && let Some(spare) = spares.take(*tenant, identity)?
+    {
+        return Ok(spare);
+    }
+    let server = Server::start(identity, account, true).await?;
+    Ok((Arc::new(Mount::new(&*identity.host, Ok(&server))), server))
+}
+
 impl Access {
-    /// Opens the attempt's socket and files, and puts `start` into the sandbox. Without `shared`, the
-    /// attempt gets a mount of its own, and cannot run without one.
+    /// Opens the attempt's socket and files, and puts `start` into the sandbox.
     pub async fn provide(
         identity: &Identity,
-        shared: Option<&Sandboxes>,
+        source: Files<'_>,
         mut sandbox: Sandbox,
         start: &mut Start,
     ) -> io::Result<Self> {
         choose_account(start);
         let account = start.account.as_ref();
-        let (files, server) = match shared {
-            Some(mounts) => (mounts.mount(sandbox.job_id, identity, account).await, None),
-            None => {
-                let server = Server::start(identity, account, true).await;
-                let server = server.map_err(|error| {
+        let mut spares = None;
+        let (files, server) = match source {
+            Files::Shared(mounts) => (mounts.mount(sandbox.job_id, identity, account).await, None),
+            Files::Private(kept) => {
+                spares = kept.map(|kept| (kept.clone(), Tenant::new(sandbox.job_id, account)));
+                let mounted = private_mount(identity, account, spares.as_ref()).await;
+                let (mount, server) = mounted.map_err(|error| {
                     Error::other(format!("--atomic needs a mount of the files: {error}"))
                 })?;
-                (
-                    Arc::new(Mount::new(&*identity.host, Ok(&server))),
-                    Some(server),
-                )
+                (mount, Some(server))
             }
         };
         let relay = Relay::open(identity, socket::new_path()?, true)?;
@@ -201,6 +227,7 @@ impl Access {
             relay,
             files,
             server,
+            spares,
             _system: system,
         })
     }
@@ -216,9 +243,18 @@ impl Access {
     }
 
     /// Ends the connections and a mount of its own.
-    pub async fn close(self) -> MountReport {
+    pub async fn close(mut self) -> MountReport {
         let has_used_sql = self.relay.is_used();
         drop(self.relay);
+        if let Some((spares, tenant)) = self.spares
+            && let Some(mut server) = self.server.take()
+        {
+            if server.pause_if_unused().await {
+                spares.keep(tenant, self.files, server);
+            } else {
+                self.server = Some(server);
+            }
+        }
         let mut printed = String::new();
         let stopped = match self.server {
             Some(server) => server.stop(&mut printed).await,

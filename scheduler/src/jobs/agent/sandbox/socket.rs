@@ -6,6 +6,7 @@
 use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, Error};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::net;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -79,7 +80,10 @@ pub struct Identity {
 /// A socket to the database. Dropping it closes all its connections.
 pub struct Relay {
     path: PathBuf,
-    task: JoinHandle<()>,
+    listener: net::UnixListener,
+    is_task: bool,
+    /// None while it is paused.
+    task: Option<JoinHandle<()>>,
     is_used: Arc<AtomicBool>,
 }
 
@@ -87,23 +91,42 @@ impl Relay {
     /// `is_task`: the task's own programs connect here. The connections of its mount and its worker do
     /// not count towards a quota.
     pub fn open(identity: &Identity, path: PathBuf, is_task: bool) -> io::Result<Self> {
-        let mut options = format!("-c dbos.relay={}", if is_task { "task" } else { "mount" });
+        let listener = net::UnixListener::bind(&path)?;
+        listener.set_nonblocking(true)?;
+        let mut relay = Self {
+            path,
+            listener,
+            is_task,
+            task: None,
+            is_used: Arc::default(),
+        };
+        // The task may be another Unix user. The directory keeps all others out.
+        fs::set_permissions(&relay.path, Permissions::from_mode(0o666))?;
+        relay.serve(identity)?;
+        Ok(relay)
+    }
+
+    /// Serves the socket of a relay that is new or paused.
+    pub fn serve(&mut self, identity: &Identity) -> io::Result<()> {
+        let client = if self.is_task { "task" } else { "mount" };
+        let mut options = format!("-c dbos.relay={client}");
         for (name, value) in [("login_job", &identity.job), ("branch", &identity.branch)] {
             options.extend(value.iter().map(|value| format!(" -c dbos.{name}={value}")));
         }
-        let is_used = Arc::default();
-        let listener = UnixListener::bind(&path)?;
+        let listener = UnixListener::from_std(self.listener.try_clone()?)?;
         let login = identity.login.clone();
-        let serving = identity
-            .host
-            .relay(listener, login, options, Arc::clone(&is_used));
-        let relay = Self {
-            path,
-            task: tokio::spawn(serving),
-            is_used,
-        };
-        // The task may be another Unix user. The directory keeps all others out.
-        fs::set_permissions(&relay.path, Permissions::from_mode(0o666)).map(|()| relay)
+        let is_used = Arc::clone(&self.is_used);
+        let serving = identity.host.relay(listener, login, options, is_used);
+        self.task = Some(tokio::spawn(serving));
+        Ok(())
+    }
+
+    /// Closes all connections. A client that connects from now on waits for [`Relay::serve`].
+    pub async fn pause(&mut self) {
+        if let Some(task) = self.task.take() {
+            task.abort();
+            let _ = task.await;
+        }
     }
 
     pub fn path(&self) -> &Path {
@@ -123,7 +146,7 @@ impl Relay {
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        self.task.abort();
+        self.task.iter().for_each(JoinHandle::abort);
         let _ = fs::remove_file(&self.path);
         let _ = fs::remove_file(self.check_path());
     }

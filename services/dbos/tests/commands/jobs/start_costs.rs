@@ -6,6 +6,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use testkit::wait_until;
 
@@ -174,4 +175,43 @@ fn an_interactive_job_that_must_wait_starts_when_a_worker_joins() {
         let _worker = site.worker("--cpus 1");
         assert_eq!(run.join().unwrap(), "started\n");
     });
+}
+
+#[test]
+fn a_mount_that_one_atomic_attempt_has_not_used_serves_the_branch_of_the_next() {
+    if !has_fuse() {
+        return;
+    }
+    let site = Site::installed(1, "install");
+    let worker = site.worker("--cpus 1");
+    // The tasks 4 and 8 write a file, and the last one then fails.
+    let script = "i=$DBOS_TASK_INDEX; sleep 0.05; \
+                  [ $((i % 4)) != 0 ] || echo $DBOS_BRANCH >$DBOS_FILES/$i; [ $i != 8 ]";
+    let mut mounts = BTreeSet::new();
+    thread::scope(|scope| {
+        let run =
+            scope.spawn(|| site.run(&format!("run --atomic --array 1-8 -- sh -c '{script}'")));
+        while !run.is_finished() {
+            mounts.extend(mount_points(worker.0.id()));
+            thread::sleep(Duration::from_millis(5));
+        }
+        let ended = run.join().unwrap();
+        assert_eq!(ended.code, Some(1), "{ended:?}");
+    });
+    // Two suffice, unless a stall lets a spare expire.
+    assert!((2..8).contains(&mounts.len()), "{mounts:?}");
+    assert!(site.ok("fs cat /4").starts_with("job-0-1-4-1-"));
+    site.assert_fails("fs cat /8", 4, "/8");
+    wait_until("no mount is left", || {
+        mount_points(worker.0.id()).is_empty()
+    });
+}
+
+/// Where a worker has mounted files for its sandboxes.
+fn mount_points(worker_pid: u32) -> Vec<String> {
+    let table = std::fs::read_to_string("/proc/self/mounts").unwrap();
+    let prefix = format!("/dev/shm/dbos-sandboxes-0/{worker_pid}-");
+    let points = table.lines().filter_map(|line| line.split(' ').nth(1));
+    let own = points.filter(|point| point.starts_with(&prefix));
+    own.map(str::to_owned).collect()
 }
