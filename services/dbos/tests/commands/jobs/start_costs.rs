@@ -6,7 +6,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use testkit::wait_until;
 
@@ -144,6 +144,29 @@ fn the_mount_of_a_sandbox_joins_only_when_the_task_uses_it() {
 }
 
 #[test]
+fn a_job_costs_four_log_entries_also_in_a_sandbox() {
+    const JOBS: u32 = 10;
+    let site = Site::installed(1, "install");
+    let _worker = site.worker("--cpus 1");
+    let entries = || {
+        let csv = site.ok("sql --csv -c 'SELECT sum(commit_index) FROM dbos.replicas'");
+        csv.lines().nth(1).unwrap().parse::<f64>().unwrap()
+    };
+    // Without a directory or a PATH that the sandbox lacks, it stores no warning.
+    for flags in ["", "--sandbox --cwd /usr --env PATH=/usr/bin"] {
+        let line = format!("run {flags} -- /bin/true");
+        site.ok(&line);
+        let began = Instant::now();
+        let before = entries();
+        (0..JOBS).for_each(|_| drop(site.ok(&line)));
+        let logged = entries() - before;
+        // The worker's leases and samples follow the clock.
+        let bound = 4.0 * f64::from(JOBS) + 10.0 * began.elapsed().as_secs_f64().ceil();
+        assert!(logged <= bound, "{line}: {logged} entries");
+    }
+}
+
+#[test]
 fn a_mount_that_cannot_join_is_reported_and_the_next_task_gets_another() {
     if !has_fuse() {
         return;
@@ -201,7 +224,7 @@ fn a_mount_that_one_atomic_attempt_has_not_used_serves_the_branch_of_the_next() 
     // Two suffice, unless a stall lets a spare expire.
     assert!((2..8).contains(&mounts.len()), "{mounts:?}");
     assert!(site.ok("fs cat /4").starts_with("job-0-1-4-1-"));
-    site.assert_fails("fs cat /8", 4, "/8");
+    site.assert_fails("fs cat /8", 4, "no such file");
     wait_until("no mount is left", || {
         mount_points(worker.0.id()).is_empty()
     });
