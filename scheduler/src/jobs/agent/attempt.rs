@@ -16,7 +16,7 @@ use super::login::Logins;
 use super::order::{AttemptId, Order};
 use super::output::Log;
 use super::owner::{Owner, harmless_variables};
-use super::sandbox::{self, Access, Identity, Sandboxes};
+use super::sandbox::{self, Access, Files, Identity, Sandboxes, Spares};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
 use crate::runner::{Amendments, Cause, Deadline, Ended, Link, Output, Runners, Share, Start};
@@ -41,6 +41,7 @@ pub struct Context {
     pub logins: Logins,
     pub attempts: super::usage::Attempts,
     pub sandboxes: Sandboxes,
+    pub spare_mounts: Spares,
     pub has_provenance: OnceCell<bool>,
     pub lease: watch::Receiver<Deadline>,
     pub events: mpsc::UnboundedSender<Event>,
@@ -169,6 +170,8 @@ async fn prepare(
     let (mut access, mut atomic) = (None, None);
     if let Some(mut wanted) = wanted {
         wanted.service = sandbox::service(order, &context.host, check.as_ref());
+        sandbox::choose_account(&mut start);
+        context.runners.start_ahead(start.account.as_ref(), &wanted);
         let identity = Identity {
             login: owner.as_ref().map(|owner| owner.login().clone()),
             job: Some(format!("{}/{}", context.jobs.pool(), order.id.job_id)),
@@ -178,7 +181,8 @@ async fn prepare(
         if is_atomic {
             let begun =
                 Atomic::begin(context, order.id, identity, start.time_limit, is_reviewed).await?;
-            match Access::provide(&begun.identity, None, wanted, &mut start).await {
+            let files = Files::Private(Some(&context.spare_mounts));
+            match Access::provide(&begun.identity, files, wanted, &mut start).await {
                 Ok(provided) => (access, atomic) = (Some(provided), Some(begun)),
                 Err(error) => {
                     begun.discard().await;
@@ -186,8 +190,8 @@ async fn prepare(
                 }
             }
         } else {
-            let provided =
-                Access::provide(&identity, Some(&context.sandboxes), wanted, &mut start).await?;
+            let files = Files::Shared(&context.sandboxes);
+            let provided = Access::provide(&identity, files, wanted, &mut start).await?;
             if let Some(reason) = access.insert(provided).missing_files() {
                 log.notice(&format!("the task runs without $DBOS_FILES: {reason}"));
             }
@@ -249,9 +253,15 @@ async fn execute(
     };
     let work = async {
         let ended = supervise(context, order, prepared, steering, log).await?;
-        Ok(match atomic.zip(access) {
-            Some((atomic, access)) => atomic.end(context, access, ended, log).await,
-            None => ended,
+        Ok(match (atomic, access) {
+            (Some(atomic), Some(access)) => atomic.end(context, access, ended, log).await,
+            (None, Some(access)) => {
+                if let Some(cause) = access.failed_files().await {
+                    log.notice(&format!("the mount of $DBOS_FILES has failed: {cause}"));
+                }
+                ended
+            }
+            (_, None) => ended,
         })
     };
     tokio::select! {
