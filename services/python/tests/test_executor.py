@@ -13,7 +13,7 @@ import psycopg
 import pytest
 
 from dbos_cluster import Error, TaskDied, TooLarge, connect
-from dbos_cluster.executor import channel, libpq, pickles, spool
+from dbos_cluster.executor import channel, pickles, spool
 
 
 def queues(cluster):
@@ -66,7 +66,7 @@ def test_exceptions_carry_the_remote_traceback(executor):
 
 
 def test_large_calls_and_results_travel_as_files(cluster, executor):
-    sizes = [999_000] * 4 + [channel.BODY_BYTES_MAX, 2 * spool.STEP_BYTES + 1]
+    sizes = [999_000] * 4 + [spool.BODY_BYTES_MAX, 2 * spool.STEP_BYTES + 1]
     large = [os.urandom(size) for size in sizes]
     assert list(executor.map(bytes, large)) == large
     assert executor.submit(bytes, 2**21).result() == bytes(2**21)
@@ -195,29 +195,6 @@ def test_a_lone_call_costs_two_log_entries(cluster, executor):
         assert executor.submit(abs, -number).result() == number
     # Heartbeats, acknowledgements of results and the worker's leases follow the clock.
     assert entries() - before <= 2.1 * calls + 20 * (time.monotonic() - began)
-
-
-def test_a_task_starts_without_psycopg(executor):
-    loaded = executor.submit(eval, "list(__import__('sys').modules)").result()
-    assert "dbos_cluster.executor.channel" in loaded
-    assert "psycopg" not in loaded
-
-
-def test_a_tasks_connection_reports_errors_and_connects_again(cluster):
-    connection = libpq.Connection(libpq.load(), cluster.session.conninfo, None)
-    query = "SELECT ($1::bytea[])[2] AS b, ($2::text[])[1] AS t, $3::int8 AS n, NULL::int4 AS no"
-    rows = connection.rows(query, [b"", b"\0\xff"], ["é'"], -5)
-    assert rows == [{"b": b"\0\xff", "t": "é'", "n": -5, "no": None}]
-    with pytest.raises(libpq.DatabaseError) as raised:
-        connection.rows("SELECT 1 / $1::int4", 0)
-    assert raised.value.sqlstate == "22012"
-
-    def pid():
-        return channel.retry(lambda: connection.rows("SELECT pg_backend_pid() AS pid"))[0]["pid"]
-
-    first = pid()
-    cluster.connection.execute("SELECT pg_terminate_backend(%s, 60000)", [first])
-    assert pid() != first
 
 
 def test_an_unsigned_call_is_not_run(cluster, executor, tmp_path):

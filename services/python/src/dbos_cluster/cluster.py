@@ -7,7 +7,7 @@ import psycopg
 
 from .branches import Branches, Snapshots
 from .discovery import default_conninfo, joined, local_conninfo, refuse_removed_variable
-from .executor.client import Executor
+from .executor import Executor
 from .jobs import Jobs
 from .messages import Queue, Subscription, Topic
 from .session import Session

@@ -6,6 +6,8 @@ import re
 import shutil
 import subprocess
 
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+
 from .errors import Error
 
 LOGIN_VARIABLE = "DBOS_TASK_URL"
@@ -27,24 +29,12 @@ def refuse_removed_variable() -> None:
         )
 
 
-def default_login() -> tuple[str, str | None]:
-    """The cluster of the first variable that is set, or else the local cluster `default`.
-
-    Returns a connection string, and the password of a task's login. For a single connection
-    string, this does not import psycopg.
-    """
-    if url := os.environ.get(LOGIN_VARIABLE):
-        return url, os.environ.get("DBOS_TASK_PASSWORD")
-    value = next(filter(None, map(os.environ.get, VARIABLES)), "default")
-    return joined(value) if "://" in value or "=" in value else local_conninfo(value), None
-
-
 def default_conninfo() -> str:
-    """`default_login` as one connection string."""
-    from psycopg.conninfo import make_conninfo
-
-    conninfo, password = default_login()
-    return conninfo if password is None else make_conninfo(conninfo, password=password)
+    """The cluster of the first variable that is set, or else the local cluster `default`."""
+    if url := os.environ.get(LOGIN_VARIABLE):
+        return make_conninfo(url, password=os.environ.get("DBOS_TASK_PASSWORD"))
+    value = next(filter(None, map(os.environ.get, VARIABLES)), "default")
+    return joined(value) if "://" in value or "=" in value else local_conninfo(value)
 
 
 def joined(target: str) -> str:
@@ -52,8 +42,6 @@ def joined(target: str) -> str:
     urls = re.split(r",\s*(?=postgres(?:ql)?://)", target)
     if len(urls) == 1:
         return target
-    from psycopg.conninfo import conninfo_to_dict, make_conninfo
-
     addresses = [conninfo_to_dict(url) for url in urls]
     return make_conninfo(
         urls[0],
@@ -64,8 +52,6 @@ def joined(target: str) -> str:
 
 def local_conninfo(name: str) -> str:
     """Lists all nodes of a local cluster, so that libpq skips those that are down."""
-    from psycopg.conninfo import make_conninfo
-
     command = [_program(), "cluster", "status", f"--name={name}", "--json"]
     status = subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)
     if not status.stdout.startswith("{"):

@@ -9,8 +9,11 @@ Each task has two processes. The interpreter (`interpreter`) runs one call after
 supervisor (`task`) uses the queues, so a call that holds the GIL keeps its lease, and a call that
 crashes fails only its own future. If the whole task dies, its leases expire and its calls run
 again. If the submitter dies, its heartbeats stop, and a task removes the queues and the job's
-other tasks. Importing psycopg would take most of a task's start, so the supervisor calls libpq
-itself (`libpq`), and imports psycopg only for files and for its job.
+other tasks.
 
 A call runs at least once. Futures do not outlive the submitter.
 """
+
+from .client import Executor
+
+__all__ = ["Executor"]

@@ -2,74 +2,37 @@
 
 The access rules keep other roles out of the queues. But any role can take the name of a dropped
 queue, so each message is also signed, and nothing is unpickled without a valid signature.
-
-A task imports this module, so it must not import psycopg.
 """
 
 import hmac
 import itertools
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
-from typing import Any, NamedTuple, Protocol
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
 
+import psycopg
+
+from ..messages import Message, Queue
+from ..session import Session
 from .placement import CALLS, RESULTS
 
 SETTINGS_VARIABLE = "DBOS_EXECUTOR"
 LEASE_S = 10.0
 BATCH_MESSAGES_MAX = 1000
 BATCH_BYTES_MAX = 3 << 20
-# With its header, such a body fits into a message of 1 MiB.
-BODY_BYTES_MAX = (1 << 20) - 1024
-# The body names a file (`spool`). No pickle begins with this.
-REFERENCE = b"@"
 OUTAGE_S_MAX = 60.0
 # Lost connections, conflicts, overload, shutdowns, a changed schema and a missing leader.
 TRANSIENT_SQLSTATES = ("08", "40", "53100", "53200", "53300", "57", "DB001", "DB002")
-LEASE_EXPIRED = ("MQ001",)
-# No such queue, or another role has taken its name.
-QUEUE_IS_GONE = ("P0002", "42501")
-
-# The submitter's window bounds the queues. A dead letter would leave its future waiting.
-CREATE = """SELECT mq.create_queue($1::text, in_lease_s => $2::float8, in_backoff_s => 0,
-    in_max_deliveries => 1000000000, in_max_bytes => 1000000000000,
-    in_dedup_window_s => $3::float8)"""
-SEND = "SELECT count(*) FROM mq.send_batch($1::text, $2::bytea[], in_dedup_keys => $3::text[])"
-ACK = "SELECT cardinality(mq.ack_batch($1::text[], false))"
-RECEIVE = "SELECT receipt, payload, deliveries FROM mq.receive($1::text, $2::int4, $3::float8)"
-# The three statements above in one transaction. Only the received messages have a receipt.
-EXCHANGE = """SELECT NULL::text AS receipt, NULL::bytea AS payload, count(*)::int4 AS deliveries
-    FROM mq.send_batch($1::text, $2::bytea[], in_dedup_keys => $3::text[])
-    UNION ALL SELECT NULL::text, NULL::bytea, cardinality(mq.ack_batch($4::text[], false))
-    UNION ALL SELECT receipt, payload, deliveries FROM mq.receive($5::text, $6::int4)"""
-
-type Row = dict[str, Any]
-
-
-class Statements(Protocol):
-    """A `Session`, or the `libpq.Connection` of a task."""
-
-    def rows(self, query: str, *values: object) -> list[Row]: ...
-
-
-def needs_file(body: bytes) -> bool:
-    return len(body) > BODY_BYTES_MAX
-
-
-def is_reference(packed: bytes) -> bool:
-    return packed.startswith(REFERENCE)
-
-
-def has_sqlstate(error: Exception, prefixes: tuple[str, ...]) -> bool:
-    return (getattr(error, "sqlstate", None) or "").startswith(prefixes)
-
-
-def _is_transient(error: Exception) -> bool:
-    if getattr(error, "sqlstate", "") is None:
-        import psycopg  # Only its errors have None there.
-
-        return isinstance(error, psycopg.OperationalError)
-    return has_sqlstate(error, TRANSIENT_SQLSTATES)
+LEASE_EXPIRED = "MQ001"
+QUEUE_IS_GONE = (psycopg.errors.NoDataFound, psycopg.errors.InsufficientPrivilege)
+# Sends, acknowledges and receives. Only the received messages have a receipt.
+EXCHANGE = """SELECT * FROM mq.receive($5::text, $6::int4)
+    UNION ALL SELECT count(*), NULL, NULL, NULL, NULL, NULL, NULL, NULL
+        FROM mq.send_batch($1::text, $2::bytea[], in_dedup_keys => $3::text[])
+    UNION ALL SELECT cardinality(mq.ack_batch($4::text[], false)),
+        NULL, NULL, NULL, NULL, NULL, NULL, NULL"""
 
 
 def retry[T](action: Callable[[], T]) -> T:
@@ -78,36 +41,37 @@ def retry[T](action: Callable[[], T]) -> T:
     while True:
         try:
             return action()
-        except Exception as error:
-            if not _is_transient(error) or time.monotonic() > deadline:
+        except psycopg.Error as error:
+            is_lost = error.sqlstate is None and isinstance(error, psycopg.OperationalError)
+            is_transient = is_lost or (error.sqlstate or "").startswith(TRANSIENT_SQLSTATES)
+            if not is_transient or time.monotonic() > deadline:
                 raise
         time.sleep(0.2)
 
 
-@contextmanager
-def _ignoring(sqlstates: tuple[str, ...]) -> Iterator[None]:
+def change_lease(change: Callable[[], None]) -> None:
+    """Ignores an expired lease: the call runs twice then, and its first outcome counts."""
     try:
-        yield
-    except Exception as error:
-        if not has_sqlstate(error, sqlstates):
+        retry(change)
+    except psycopg.Error as error:
+        if error.sqlstate != LEASE_EXPIRED:
             raise
 
 
-class Envelope(NamedTuple):
-    """A leased call or outcome, with the number of the call."""
+@dataclass(frozen=True)
+class Envelope:
+    """A call or an outcome, with the number of the call."""
 
     number: int
     body: bytes
-    receipt: str
-    deliveries: int
+    message: Message
 
 
 class SignedQueue:
     """A payload is an HMAC-SHA256, a number of 8 bytes, and a body."""
 
-    def __init__(self, run: Callable[..., list[Row]], name: str, key: str) -> None:
-        self.name = name
-        self._run = run
+    def __init__(self, session: Session, name: str, key: str) -> None:
+        self.queue = Queue(session, name)
         self._key = (key + name).encode()
 
     def _sign(self, content: bytes) -> bytes:
@@ -122,37 +86,27 @@ class SignedQueue:
 
     def send(self, bodies: dict[int, bytes]) -> None:
         for payloads, keys in self.batches(bodies):
-            self._run(SEND, self.name, payloads, keys)
+            retry(partial(self.queue.send_batch, payloads, dedup_keys=keys))
 
     def receive(self, limit: int, wait_s: float) -> list[Envelope]:
-        return self.verify(self._run(RECEIVE, self.name, limit, wait_s))
+        return self.verify(retry(partial(self.queue.receive, limit, wait_s=wait_s)))
 
-    def verify(self, messages: Iterable[Row]) -> list[Envelope]:
+    def verify(self, messages: Iterable[Message]) -> list[Envelope]:
         """Opens the received messages, and removes those with a wrong signature."""
         envelopes = []
         for message in messages:
-            signature, content = message["payload"][:32], message["payload"][32:]
+            signature, content = message.payload[:32], message.payload[32:]
             if hmac.compare_digest(signature, self._sign(content)):
                 number = int.from_bytes(content[:8], signed=True)
-                receipt, deliveries = message["receipt"], message["deliveries"]
-                envelopes.append(Envelope(number, content[8:], receipt, deliveries))
+                envelopes.append(Envelope(number, content[8:], message))
             else:
-                self.ack([message["receipt"]])
+                change_lease(message.ack)
         return envelopes
 
-    # These ignore an expired lease: the call runs twice then, and its first outcome counts.
-
-    def ack(self, receipts: Iterable[str]) -> None:
-        for batch in itertools.batched(receipts, BATCH_MESSAGES_MAX, strict=False):
-            self._run(ACK, list(batch))
-
-    def extend(self, envelope: Envelope) -> None:
-        with _ignoring(LEASE_EXPIRED):
-            self._run("SELECT mq.extend($1::text)", envelope.receipt)
-
-    def release(self, envelope: Envelope) -> None:
-        with _ignoring(LEASE_EXPIRED):
-            self._run("SELECT mq.release($1::text)", envelope.receipt)
+    def ack(self, envelopes: Iterable[Envelope]) -> None:
+        messages = (envelope.message for envelope in envelopes)
+        for batch in itertools.batched(messages, BATCH_MESSAGES_MAX, strict=False):
+            retry(partial(self.queue.ack, batch, strict=False))
 
 
 def _batches(bodies: dict[int, bytes]) -> Iterator[list[int]]:
@@ -168,37 +122,43 @@ def _batches(bodies: dict[int, bytes]) -> Iterator[list[int]]:
         yield batch
 
 
-class Channel[S: Statements]:
+class Channel:
     """Both queues on one connection."""
 
-    def __init__(self, session: S, name: str, key: str) -> None:
+    def __init__(self, session: Session, name: str, key: str) -> None:
         self.session = session
-        self.calls = SignedQueue(self._run, name + CALLS, key)
-        self.results = SignedQueue(self._run, name + RESULTS, key)
-
-    def _run(self, query: str, *values: object) -> list[Row]:
-        return retry(lambda: self.session.rows(query, *values))
+        self.calls = SignedQueue(session, name + CALLS, key)
+        self.results = SignedQueue(session, name + RESULTS, key)
 
     def create(self) -> None:
-        for queue in (self.calls, self.results):
-            self.session.rows(CREATE, queue.name, LEASE_S, 2 * OUTAGE_S_MAX)
+        # The submitter's window bounds the queues. A dead letter would leave its future waiting.
+        for signed in (self.calls, self.results):
+            signed.queue.create(
+                lease_s=LEASE_S,
+                backoff_s=0,
+                max_deliveries=10**9,
+                max_bytes=10**12,
+                dedup_window_s=2 * OUTAGE_S_MAX,
+            )
 
     def drop(self) -> None:
-        for queue in (self.calls, self.results):
-            with _ignoring(QUEUE_IS_GONE):
-                self._run("SELECT mq.drop_queue($1::text, true)", queue.name)
+        for signed in (self.calls, self.results):
+            with suppress(*QUEUE_IS_GONE):
+                retry(partial(signed.queue.drop, force=True))
 
     def exchange(self, ended: list[tuple[Envelope, bytes]], limit: int) -> list[Envelope]:
         """Sends the outcomes, acknowledges their calls, and leases up to `limit` calls that wait.
 
         `ended` is not empty. Unless the outcomes need several batches, this is one transaction.
         """
+        results, calls = self.results.queue, self.calls.queue
         *earlier, last = self.results.batches({call.number: outcome for call, outcome in ended})
-        for batch in earlier:
-            self._run(SEND, self.results.name, *batch)
-        receipts = [call.receipt for call, _ in ended]
-        rows = self._run(EXCHANGE, self.results.name, *last, receipts, self.calls.name, limit)
-        return self.calls.verify(row for row in rows if row["receipt"] is not None)
+        for payloads, keys in earlier:
+            retry(partial(results.send_batch, payloads, dedup_keys=keys))
+        receipts = [call.message.receipt for call, _ in ended]
+        values = (results.name, *last, receipts, calls.name, limit)
+        rows = retry(partial(self.session.rows, EXCHANGE, *values))
+        return self.calls.verify(Message(self.session, **row) for row in rows if row["receipt"])
 
     def send_heartbeat(self) -> None:
         """Sends the submitter a result that belongs to no call, which it then acknowledges."""
@@ -206,4 +166,5 @@ class Channel[S: Statements]:
 
     def progress(self) -> object:
         """A value that keeps changing while the submitter lives."""
-        return self._run("SELECT acked FROM mq.queues WHERE queue = $1::text", self.results.name)
+        query = "SELECT acked FROM mq.queues WHERE queue = $1"
+        return retry(lambda: self.session.value(query, self.results.queue.name))

@@ -23,17 +23,9 @@ from ..jobs import UNFINISHED, Job, Jobs
 from ..session import Row
 from . import pickles
 from .backlog import Backlog
-from .channel import (
-    BATCH_MESSAGES_MAX,
-    SETTINGS_VARIABLE,
-    Channel,
-    Envelope,
-    is_reference,
-    needs_file,
-    retry,
-)
-from .placement import ANNOUNCEMENT, choose_name
-from .spool import Spool
+from .channel import BATCH_MESSAGES_MAX, SETTINGS_VARIABLE, Channel, Envelope, retry
+from .placement import choose_name
+from .spool import Spool, is_reference, needs_file
 
 CHECK_INTERVAL_S = 1.0
 # Results are acknowledged together, so that a lone call needs no commit for that.
@@ -66,7 +58,7 @@ class Executor(concurrent.futures.Executor):
         if reserved := RESERVED_KEYS & spec.keys():
             raise ValueError(f"an executor's job cannot have the key {min(reserved)}")
         jobs.session.refuse_in_transaction("start an executor")
-        name = choose_name(jobs.session.connection.info.parameter_status(ANNOUNCEMENT))
+        name = choose_name(jobs.session)
         key = secrets.token_hex(32)
         self._pid = os.getpid()
         self._path = None if python else _search_path()
@@ -205,7 +197,7 @@ class Executor(concurrent.futures.Executor):
         spool = Spool(self._inbound.session, self.job.pool, self.job.id)
         # The results whose files are still to be read.
         unread: deque[Envelope] = deque()
-        receipts: list[str] = []
+        unacknowledged: list[Envelope] = []
         ack_at = 0.0
 
         def receive(wait_s: float = 0) -> None:
@@ -216,10 +208,10 @@ class Executor(concurrent.futures.Executor):
                     unread.append(result)
                 else:
                     self._resolve(spool, result.number, result.body)
-            receipts.extend(result.receipt for result in results)
-            if receipts and time.monotonic() >= ack_at:
-                queue.ack(receipts)
-                receipts.clear()
+            unacknowledged.extend(results)
+            if unacknowledged and time.monotonic() >= ack_at:
+                queue.ack(unacknowledged)
+                unacknowledged.clear()
                 ack_at = time.monotonic() + ACK_INTERVAL_S
 
         try:

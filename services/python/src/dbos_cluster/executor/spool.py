@@ -22,15 +22,27 @@ import psycopg
 
 from ..errors import Error, TooLarge
 from ..session import Session
-from .channel import REFERENCE, is_reference, needs_file, retry
+from .channel import retry
 
 if TYPE_CHECKING:
     from ..files import FileSystem
 
 ROOT = "/.dbos-executors"
+# With its header, such a body fits into a message of 1 MiB.
+BODY_BYTES_MAX = (1 << 20) - 1024
 STEP_BYTES = 4 << 20
+# No pickle begins with this.
+REFERENCE = b"@"
 IS_ACTIVE = """SELECT count(*) > 0 FROM sched.job
     WHERE pool = $1::int4 AND job_id = $2::int8 AND finished_at IS NULL"""
+
+
+def needs_file(body: bytes) -> bool:
+    return len(body) > BODY_BYTES_MAX
+
+
+def is_reference(packed: bytes) -> bool:
+    return packed.startswith(REFERENCE)
 
 
 class Spool:
