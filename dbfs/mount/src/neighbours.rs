@@ -2,9 +2,12 @@
 //!
 //! The first small file that is read in a leased directory costs a request of its own. A second one
 //! near it suggests a scan, so its request also fetches the files around it. The directory's lease
-//! shows that they have not changed meanwhile.
+//! shows that they have not changed meanwhile. If programs then read most of those, the scan probably goes
+//! on in the next directory, and the first file there brings its neighbours too.
 //!
 //! Provenance would take those files for read. So nothing is fetched ahead for a job, or in a branch.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use dbfs::Kind;
@@ -20,6 +23,30 @@ const BYTES_MAX: i64 = 1 << 20;
 /// large directory then fetch nothing ahead.
 const NEAR_ENTRIES: usize = 256;
 
+/// How well the last fetch of several files has paid.
+#[derive(Default)]
+pub(crate) struct Scan {
+    fetched: AtomicUsize,
+    /// The reads of a file's start that the cache has served since.
+    hits: AtomicUsize,
+}
+
+impl Scan {
+    pub fn note_hit(&self) {
+        self.hits.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn restart(&self, fetched: usize) {
+        self.fetched.store(fetched, Ordering::Relaxed);
+        self.hits.store(0, Ordering::Relaxed);
+    }
+
+    fn is_under_way(&self) -> bool {
+        let fetched = self.fetched.load(Ordering::Relaxed);
+        fetched > 0 && self.hits.load(Ordering::Relaxed) >= fetched / 2
+    }
+}
+
 fn is_small(file: &Inode) -> bool {
     let is_plain = file.file_type() == Inode::FILE && file.kind == Kind::Localized;
     is_plain && (1..=SEGMENT).contains(&file.size)
@@ -34,6 +61,7 @@ impl State {
             return None;
         }
         let files = self.select_neighbours(file)?;
+        self.scan.restart(files.len());
         let mut wanted = None;
         // The read of the single file reports an error.
         for (row, data) in self.volume.read_whole(&files).await.ok()? {
@@ -51,7 +79,8 @@ impl State {
         let mut known = lock(&self.known);
         let (_, number, _) = known.covered(file.number)?;
         let directory = known.live(number)?;
-        let mut after = directory.last_fetched.replace(file.name.clone())?;
+        let last = directory.last_fetched.replace(file.name.clone());
+        let mut after = last.or_else(|| self.scan.is_under_way().then(String::new))?;
         if directory.size() <= NEAR_ENTRIES {
             after.clear();
         }

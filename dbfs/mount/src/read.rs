@@ -193,6 +193,9 @@ impl State {
         let source = (&self.contents, &self.read_ahead_budget);
         let chunks = lock(&descriptor.read_ahead).plan(source, &file, range, cached.is_some());
         if let Some(data) = cached {
+            if offset == 0 {
+                self.scan.note_hit();
+            }
             return Ok(data);
         } else if let Some(chunks) = chunks
             && let Some(data) = gather(chunks, range).await

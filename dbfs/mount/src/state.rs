@@ -19,6 +19,7 @@ use crate::errno::errno;
 use crate::file::{Descriptor, OpenFile};
 use crate::leased::Known;
 use crate::listings::Listings;
+use crate::neighbours::Scan;
 use crate::page_cache::PageCache;
 use crate::promises::Promises;
 use crate::read::Contents;
@@ -57,6 +58,7 @@ pub(crate) struct State {
     /// The names that directory positions stand for.
     pub positions: Mutex<Cache<u64, String>>,
     pub contents: Contents,
+    pub scan: Scan,
     pub page_cache: PageCache,
     pub sizes: Sizes,
     pub delegations: Delegations,
@@ -111,6 +113,7 @@ impl State {
             promises,
             delegations: Delegations::default(),
             contents: Contents::new(callers.clone(), known.clone()),
+            scan: Scan::default(),
             callers,
             write_back: (options.write_back && session.is_some()).then(WriteBack::default),
             records_reads,

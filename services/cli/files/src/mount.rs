@@ -12,7 +12,7 @@ use cli_console::TargetArgs;
 use cli_console::exit::written;
 use dbfs::posix::{Inode, Volume};
 use dbfs_mount::{Mount, Observed, Options, Unserved, Use};
-use dbos_client::{Login, without_password};
+use dbos_client::{Client, Login, first_field, without_password};
 use dbos_cluster::daemon::in_new_session;
 use dbos_operation::service;
 use dbos_operation::{Failure, Interrupts, Result, Servers};
@@ -105,6 +105,30 @@ async fn mount_on_demand(args: &MountArgs, target: &TargetArgs, user: Option<&st
 const FIND_WRITE_CHECK: &str =
     "SELECT count(name::regproc) FROM unnest(ARRAY['fs.set_buffered_attributes']) name";
 
+const BRANCH: &str = "SELECT nullif(current_setting('dbos.branch', true), '')";
+
+/// A mount would report an unmigrated service only after it has accepted writes.
+async fn require_migrations(client: &Client) -> Result<()> {
+    let found = async {
+        dbfs::SERVICE.require_tables(client).await?;
+        client.read_all(FIND_WRITE_CHECK, &[]).await
+    };
+    let Err(error) = found.await else {
+        return Ok(());
+    };
+    let missing = [sqlstate::UNDEFINED_TABLE, sqlstate::UNDEFINED_FUNCTION];
+    // A branch keeps the services of its base.
+    if error.sqlstate().is_some_and(|code| missing.contains(&code))
+        && let Some(branch) = first_field::<Option<&str>>(&client.read_all(BRANCH, &[]).await?)?
+    {
+        let branch = escape::line(branch);
+        let message = format!("branch {branch} has the file system of an earlier release");
+        let hint = format!("finish the upgrade, then run `dbos branch rebase {branch}`");
+        return Err(Failure::new(message).hint(hint));
+    }
+    Err(error.into())
+}
+
 /// What a mount shows.
 struct Tree {
     /// Of the mount.
@@ -121,9 +145,7 @@ impl Tree {
         let servers = service::servers(&target.urls()?)?.for_mount(id);
         let client = service::connect_to(&servers, target, dbfs_mount::client_options()).await?;
         let actor = Actor::new(&client, user).await?;
-        // A mount would report an unmigrated service only after it has accepted writes.
-        dbfs::SERVICE.require_tables(&client).await?;
-        client.read_all(FIND_WRITE_CHECK, &[]).await?;
+        require_migrations(&client).await?;
         let mut volume = actor.open(&client, dbfs::Right::Read).await?;
         if let Some(time) = &args.as_of {
             volume = crate::restore::earlier(&volume, time).await?;

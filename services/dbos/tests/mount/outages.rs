@@ -1,4 +1,4 @@
-//! Mounts whose cluster is stopped, and mounts that a job has started.
+//! Mounts whose cluster is stopped or upgraded, and mounts that a job has started.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
@@ -62,6 +62,22 @@ sys.exit(ctypes.CDLL(None).access(sys.argv[1].encode(), 0))";
     // A signal that the program handles does not fail its call.
     system.cluster.dbos(&["cluster", "up"]).unwrap();
     assert!(survivor.wait().unwrap().success());
+}
+
+#[test]
+fn a_branch_from_before_an_upgrade_is_mounted_after_its_rebase() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    system.sql("DROP FUNCTION fs.set_buffered_attributes");
+    system.cluster.dbos(&["branch", "create", "old"]).unwrap();
+    system.run(&["mkdir", "--branch=old", "/kept"]);
+    system.run(&["install"]);
+    let point = MountPoint::new();
+    let refusal = system.refuse(&["mount", "--branch=old", text(&point.path())]);
+    assert!(refusal.contains("`dbos branch rebase old`"), "{refusal}");
+    system.cluster.dbos(&["branch", "rebase", "old"]).unwrap();
+    assert!(system.mount_with(&["--branch=old"]).join("kept").is_dir());
 }
 
 #[test]
