@@ -90,7 +90,8 @@ impl State {
         let mut buffer = lock(&file.buffer);
         let is_writer = buffer.bytes > 0 && is_same_process(buffer.thread, thread);
         // SQLite gives each new journal the owner that it has already. Only the change time waits.
-        let is_idle = after == before && changes.mode.is_none() && file.is_open_for_writing();
+        let is_chown = changes.mode.is_none() && changes.accessed.or(changes.modified).is_none();
+        let is_idle = is_chown && after == before && file.is_open_for_writing();
         if !(is_writer || is_idle) || buffer.is_foreign() || file.check_fresh().is_err() {
             return Ok(false);
         }

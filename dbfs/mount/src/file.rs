@@ -231,8 +231,6 @@ impl State {
             .fetch_add(usize::from(access != libc::O_RDONLY), Ordering::SeqCst);
         let mut answer = FopenFlags::empty();
         answer.set(FopenFlags::FOPEN_DIRECT_IO, is_direct);
-        // Such a close has nothing to store. `release` ends the locks that it takes later.
-        answer.set(FopenFlags::FOPEN_NOFLUSH, is_reader && file.is_idle());
         let descriptor = Descriptor {
             file,
             failures_seen: AtomicU64::new(failures),

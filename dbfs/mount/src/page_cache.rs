@@ -1,8 +1,11 @@
 //! Decides which descriptors use Linux's page cache.
 //!
-//! A descriptor that only reads a file at rest uses it, so a small file costs two requests: its open and
-//! its release. All others use direct I/O. The page cache would split their appends at page boundaries,
+//! A descriptor that only reads a file at rest uses it, so its reads cost no request.
+//! All others use direct I/O. The page cache would split their appends at page boundaries,
 //! and each change of the size delays its readers (`sizes`).
+//!
+//! `FOPEN_NOFLUSH` would save the request for each `close` too. But that request ends the process's
+//! `fcntl` locks, and the release that follows it is asynchronous.
 //!
 //! Before Linux 6.6, direct I/O rules out shared mappings. Only write-only appenders use it there.
 

@@ -58,6 +58,8 @@ struct Size {
     replied: Instant,
     /// No reply has attributes before this time.
     closed_until: Instant,
+    /// No write is answered before this time, so that a reply which waits gets its turn.
+    writes_from: Instant,
     /// No short read is answered before this time. Linux is repeating some, or is applying one.
     short_reads_from: Instant,
     /// The lowest end that a waiting short read has found.
@@ -85,6 +87,7 @@ impl Size {
             padded: Some(now),
             replied: now,
             closed_until: now,
+            writes_from: now,
             short_reads_from: now,
             lowest_end: i64::MAX,
         }
@@ -105,8 +108,10 @@ impl Size {
             ready = ready.max(last_use + APPLY);
         }
         if now < ready {
+            self.writes_from = ready + APPLY;
             return Some(ready);
         }
+        self.writes_from = now;
         if !is_harmless || self.changed.is_some() {
             self.closed_until = now + APPLY;
         }
@@ -212,7 +217,9 @@ impl Sizes {
 
     /// Returns when a reply may overtake others.
     pub async fn until_open(&self, ino: INodeNo) {
-        let closed = |size: &mut Size, now| Some(size.closed_until).filter(|until| now < *until);
+        let closed = |size: &mut Size, now| {
+            Some(size.closed_until.max(size.writes_from)).filter(|until| now < *until)
+        };
         while let Some(until) = self.with(ino, closed).flatten() {
             sleep_until(until.into()).await;
         }

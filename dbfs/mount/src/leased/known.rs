@@ -76,6 +76,8 @@ pub(crate) struct Known {
     pub batch: Batch,
     /// Its predecessor, while that is on its way to the database.
     pub sent: Option<Batch>,
+    /// The claims of a batch that was stored, while they are being given back.
+    pub returning: Vec<Lease>,
 }
 
 impl Directory {

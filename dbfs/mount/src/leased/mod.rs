@@ -245,6 +245,11 @@ impl State {
     pub async fn recall(&self, lease: LeaseId) {
         let (ticket, is_burst) = {
             let mut known = lock(&self.known);
+            // Such a claim has outlasted its batch, and the client may return it first.
+            let now = Instant::now();
+            known
+                .returning
+                .retain(|claim| claim.id != lease || claim.until <= now);
             let mut all = known.directories.iter();
             let found =
                 all.find(|(_, own)| own.lease.id == lease || own.destination == Some(lease));

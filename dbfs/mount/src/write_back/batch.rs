@@ -83,10 +83,10 @@ impl Batch {
         self.claims.insert(directory, claim);
     }
 
-    pub fn claims(&self) -> impl Iterator<Item = (i64, LeaseId)> {
+    pub fn claims(&self) -> impl Iterator<Item = (i64, Lease)> {
         self.claims
             .iter()
-            .map(|(directory, claim)| (*directory, claim.id))
+            .map(|(directory, claim)| (*directory, *claim))
     }
 
     pub fn get(&mut self, number: i64) -> Option<&mut Unstored> {

@@ -145,13 +145,16 @@ impl State {
         let (claims, removed) = {
             let mut known = lock(&self.known);
             let sent = known.sent.take().unwrap_or_default();
-            let claims = sent.claims().map(|(_, id)| id);
-            let claims = Vec::from_iter(claims.filter(|id| !known.batch.has_claim(*id)));
-            (claims, sent.removed)
+            let claims = sent.claims().map(|(_, claim)| claim);
+            known.returning = Vec::from_iter(claims.filter(|own| !known.batch.has_claim(own.id)));
+            let ids = Vec::from_iter(known.returning.iter().map(|claim| claim.id));
+            (ids, sent.removed)
         };
         write_back.stored.notify_waiters();
-        let have_lasted = leases.give_back(&claims).await;
-        if let Some(observed) = self.observed.as_ref().filter(|_| !have_lasted) {
+        let lasted = leases.give_back(&claims).await;
+        let returned = std::mem::take(&mut lock(&self.known).returning);
+        let has_lapsed = returned.iter().any(|claim| !lasted.contains(&claim.id));
+        if let Some(observed) = self.observed.as_ref().filter(|_| has_lapsed) {
             observed.note_lapsed_claim();
         }
         self.close_later(removed);
@@ -165,7 +168,7 @@ impl State {
         let contents = sent.contents();
         for (directory, claim) in Vec::from_iter(sent.claims()) {
             passing.add(&mut known, directory);
-            passing.leases.push(claim);
+            passing.leases.push(claim.id);
         }
         let directories = contents.touched.iter().map(|(inode, _)| inode);
         for inode in directories.chain(contents.new.iter().map(|new| &new.inode)) {

@@ -92,18 +92,20 @@ impl RangeLeases {
             .collect())
     }
 
-    /// Ends leases and claims. After an error they are recalled, or expire. Returns true if all
-    /// have certainly lasted until now.
-    pub async fn give_back(&self, leases: &[LeaseId]) -> bool {
+    /// Ends leases and claims. After an error they are recalled, or expire. Returns those
+    /// that have certainly lasted until now.
+    pub async fn give_back(&self, leases: &[LeaseId]) -> Vec<LeaseId> {
         let (holder, numbers) = self.named(leases);
         if numbers.is_empty() {
-            return leases.is_empty();
+            return Vec::new();
         }
         let rows = self
             .call("lease_renew", &[&holder, &numbers, &0_i32], "")
             .await;
         let ended = rows.and_then(|rows| first_field::<Vec<i64>>(&rows));
-        ended.is_ok_and(|ended| ended.len() == leases.len())
+        let grantor = self.grantor();
+        let ended = ended.unwrap_or_default().into_iter();
+        ended.map(|number| LeaseId(grantor, number)).collect()
     }
 
     /// Keeps readers out of the ranges that a lease has in `table`, until the claim is given back. With

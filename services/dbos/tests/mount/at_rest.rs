@@ -3,9 +3,11 @@
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::os::unix::fs::FileExt;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
 
 use rustix::fs::{FlockOperation, fcntl_lock};
-use testkit::wait_until;
 
 use crate::harness::{FileSystem, Mount, names, open_existing, pattern, read};
 use crate::locks::Locker;
@@ -34,12 +36,12 @@ fn create_files(system: &FileSystem) {
 }
 
 #[test]
-fn a_scan_fetches_small_files_together_and_a_cached_file_costs_two_requests() {
+fn a_scan_fetches_small_files_together_and_a_cached_file_is_read_without_a_request() {
     let Some(system) = with_direct_io() else {
         return;
     };
     create_files(&system);
-    assert_budgets([("first", [3.5, 0.1]), ("again", [2.3, 0.1])], || {
+    assert_budgets([("first", [4.5, 0.1]), ("again", [3.3, 0.1])], || {
         let mount = system.mount();
         let again = || (0..5).for_each(|_| read_all(&mount));
         [
@@ -97,10 +99,39 @@ fn closing_a_cached_file_releases_its_lock() {
     system.put("/f", b"text");
     system.put_to_rest();
     let (mount, other) = (system.mount(), system.mount());
+    let mut writer = Locker::start(&other.join("f"));
     let reader = File::open(mount.join("f")).unwrap();
     fcntl_lock(&reader, FlockOperation::LockShared).unwrap();
-    let mut writer = Locker::start(&other.join("f"));
     assert!(!writer.granted("write 0 1"));
     drop(reader);
-    wait_until("the lock is released", || writer.granted("write 0 1"));
+    assert!(writer.granted("write 0 1"));
+}
+
+#[test]
+fn a_steady_writer_does_not_keep_a_new_size_from_linux() {
+    let Some(system) = with_direct_io() else {
+        return;
+    };
+    system.put("/log", &pattern(10_000));
+    system.put_to_rest();
+    let (mount, other) = (system.mount(), system.mount());
+    let mut follower = File::open(mount.join("log")).unwrap();
+    follower.read_to_end(&mut Vec::new()).unwrap();
+    let writer = open_existing(mount.join("log")).unwrap();
+    let (sender, has_looked) = mpsc::channel();
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            open_existing(other.join("log"))
+                .unwrap()
+                .set_len(100)
+                .unwrap();
+            sender.send(follower.metadata().unwrap().len()).unwrap();
+        });
+        // The pause stays below the time for which the new size needs quiet.
+        let write_and_wait = |_| {
+            writer.write_all_at(b"x", 0).unwrap();
+            has_looked.recv_timeout(Duration::from_millis(2)).ok()
+        };
+        assert_eq!((0..20_000).find_map(write_and_wait), Some(100));
+    });
 }
