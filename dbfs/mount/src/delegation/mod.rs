@@ -142,12 +142,19 @@ impl State {
             return None;
         }
         let (lease, stored) = self.volume.lease_locks(leases, wanted).await.ok()?;
-        let lease = lease?;
+        let is_alone = |stored: &Vec<Lock>| stored.iter().all(|held| held.mount == wanted.mount);
+        let stored = stored.filter(is_alone);
+        let Some(lease) = lease else {
+            // No other mount wants the file, so the next lock may ask again.
+            if stored.is_some() {
+                lock(&self.delegations.pauses).granted(wanted.inode);
+            }
+            return None;
+        };
         // A recall finds the lease here, or has left a note.
         lock(&self.delegations.by_lease).insert(lease.id, Arc::clone(file));
         let is_recalled = lock(&self.known).pauses.is_surprise(lease.id);
-        let is_alone = |stored: &Vec<Lock>| stored.iter().all(|held| held.mount == wanted.mount);
-        let Some(stored) = stored.filter(|stored| is_alone(stored) && !is_recalled) else {
+        let Some(stored) = stored.filter(|_| !is_recalled) else {
             self.end_lease(leases, lease.id).await;
             return None;
         };
