@@ -262,12 +262,14 @@ impl Figure {
         match self.part {
             Part::Paper(_) => true,
             Part::Cost => {
-                let longest = [
+                // The first three take too long. The figure `everyday` shows what the last one does.
+                let left_out = [
                     &costs::AGE,
                     &services::WORKFLOW_HISTORY,
                     &dashboard::OPEN_PAGE,
+                    &branches::ATOMIC_COST,
                 ];
-                longest.iter().all(|figure| figure.name != self.name)
+                left_out.iter().all(|figure| figure.name != self.name)
             }
             _ => COMPARED.contains(&self.name),
         }
