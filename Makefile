@@ -1,10 +1,10 @@
 # Each goal installs what it needs (scripts/build/setup.sh). CONTRIBUTING.md describes the test tiers.
 #
-#   make build       leave the release binary at target/release/dbos
+#   make build       leave the release programs dbos and dbos-server in target/release
 #   make history     also leave the history service beside it
 #   make demo        leave a quick build at target/quick/dbos, and run jobs through crashes and a rollback with it [ARGS=--keep]
 #   make example-workflows   run two durable-workflow applications, and kill them and a leader
-#   make install     install both binaries, completions and man pages [PREFIX=/usr/local] [DESTDIR=] [NO_HISTORY=1]
+#   make install     install the programs, completions and man pages [PREFIX=/usr/local] [DESTDIR=] [NO_HISTORY=1]
 #   make uninstall   remove them [PREFIX=/usr/local]
 #   make dist        leave a .deb, a tarball and the Python wheel in target/dist [NO_HISTORY=1]
 #   make image       leave Linux and an initramfs with dbos as process 1 in target/image (docs/operating/boot.md)
@@ -92,7 +92,7 @@ STEP = @printf '\n== %s\n' >&2
 # As STEP, and it also runs the step's command and records its time.
 TIMES = $(CARGO_TARGET_DIR)/test-times
 TIMED = scripts/build/step.sh "$(TIMES)"
-# With another CARGO_TARGET_DIR, the binary of profile $1 still appears in target/$1.
+# With another CARGO_TARGET_DIR, `dbos` of profile $1 still appears in target/$1.
 LINK_BINARY = [ "$(CARGO_TARGET_DIR)" = "$(CURDIR)/target" ] || \
   { mkdir -p target/$1 && ln -sf "$(CARGO_TARGET_DIR)/$1/dbos" target/$1/dbos; }
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
@@ -149,7 +149,7 @@ rocksdb: setup
 
 build: rocksdb
 	$(STEP) 'Compiling dbos with full optimisation'
-	$(CARGO) build --release --locked --bin dbos
+	$(CARGO) build --release --locked --bin dbos --bin dbos-server
 	@$(call LINK_BINARY,release)
 
 any-rocksdb: setup
@@ -158,7 +158,7 @@ any-rocksdb: setup
 
 quick-build: any-rocksdb
 	$(STEP) 'Compiling the quick build of dbos'
-	$(QUICK_CARGO) build $(QUICK) --bin dbos
+	$(QUICK_CARGO) build $(QUICK) --bin dbos --bin dbos-server
 	@$(call LINK_BINARY,quick)
 
 history: setup-history build
@@ -191,7 +191,7 @@ dist: $(PACKAGED)
 
 image: build
 	@scripts/build/setup.sh image
-	@scripts/boot/image.sh "$(CARGO_TARGET_DIR)/release/dbos" target/image
+	@scripts/boot/image.sh "$(CARGO_TARGET_DIR)/release/dbos-server" target/image
 
 boot: image
 	@scripts/build/setup.sh boot
@@ -297,8 +297,8 @@ $(CARGO_TARGET_DIR)/released/%/release/dbos: | rocksdb
 	cd "$(CARGO_TARGET_DIR)/released/$*/source" && $(CARGO) build --release --locked --bin dbos --target-dir ..
 
 long-upgrade: setup-long rocksdb $(RELEASED)
-	$(CARGO) build --release --locked --workspace --features kernel-node/next-version --bin dbos
-	cp "$(CARGO_TARGET_DIR)/release/dbos" "$(CARGO_TARGET_DIR)/release/dbos-next-version"
+	$(CARGO) build --release --locked --workspace --features kernel-node/next-version --bin dbos-server
+	cp "$(CARGO_TARGET_DIR)/release/dbos-server" "$(CARGO_TARGET_DIR)/release/dbos-next-version"
 	cp "$(RELEASED)" "$(CARGO_TARGET_DIR)/release/dbos-released"
 	$(LONG) --test commands -- --ignored live_upgrade::long_
 	$(LONG) --test upgrade -- --ignored long_

@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use dbos_operation::program::{SERVER, server_of};
 
 const FOLDER: &str = "programs";
 
@@ -20,7 +21,7 @@ pub struct Programs {
 }
 
 impl Programs {
-    /// Keeps `dbos` and the engine of `built` in a folder of `out`, where no build replaces them.
+    /// Keeps `dbos`, its server and the engine of `built` in a folder of `out`, where no build replaces them.
     pub fn keep(dbos: &Path, built: &Path, repository: &Path, out: &Path) -> anyhow::Result<Self> {
         let missing = || format!("{} does not exist: run `make repro`", dbos.display());
         let dbos = dbos.canonicalize().with_context(missing)?;
@@ -34,6 +35,9 @@ impl Programs {
             fs::rename(new, &to)?;
             Ok(to)
         };
+        if let Some(server) = server_of(&dbos) {
+            keep(server, SERVER)?;
+        }
         let engine = newest_engine(built).map(|engine| keep(engine, "engine"));
         Ok(Self {
             dbos: keep(dbos, "dbos")?,
@@ -59,12 +63,13 @@ impl Programs {
     }
 }
 
-/// Identifies a program by its content.
+/// Identifies a `dbos` by its content and that of its server.
 pub fn fingerprint(program: &Path) -> anyhow::Result<String> {
-    let content =
-        fs::read(program).with_context(|| format!("cannot read {}", program.display()))?;
     let mut hasher = DefaultHasher::new();
-    hasher.write(&content);
+    for file in [program.into()].into_iter().chain(server_of(program)) {
+        let content = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
+        hasher.write(&content);
+    }
     Ok(format!("{:016x}", hasher.finish()))
 }
 
@@ -103,7 +108,11 @@ mod tests {
         fs::create_dir_all(&unit).unwrap();
         fs::write(unit.join("engine-0123.d"), "no program").unwrap();
         let build = |text: &str| {
-            for program in [built.join("dbos"), unit.join("engine-0123")] {
+            for program in [
+                built.join("dbos"),
+                built.join(SERVER),
+                unit.join("engine-0123"),
+            ] {
                 let new = built.join("new");
                 fs::write(&new, text).unwrap();
                 fs::rename(new, program).unwrap();
@@ -113,10 +122,12 @@ mod tests {
         let programs = keep().unwrap();
         build("new");
         let engine = programs.engine.unwrap();
-        let text = || [&programs.dbos, &engine].map(|path| fs::read_to_string(path).unwrap());
-        assert_eq!(text(), ["old", "old"]);
+        let server = server_of(&programs.dbos).unwrap();
+        let text =
+            || [&programs.dbos, &server, &engine].map(|path| fs::read_to_string(path).unwrap());
+        assert_eq!(text(), ["old"; 3]);
         assert!(programs.dbos.ends_with("dbos"));
         keep().unwrap();
-        assert_eq!(text(), ["new", "new"], "the next run has what is built");
+        assert_eq!(text(), ["new"; 3], "the next run has what is built");
     }
 }

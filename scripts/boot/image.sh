@@ -2,10 +2,12 @@
 # Builds the boot image of docs/operating/boot.md: FOLDER/vmlinuz and FOLDER/initramfs.gz.
 # The kernel and BusyBox are Debian packages that are unpacked, not installed. It needs no root.
 #
-# usage: image.sh DBOS FOLDER
+# The image's `dbos` is dbos-server, because process 1 starts before /proc could show it a second program.
+#
+# usage: image.sh DBOS_SERVER FOLDER
 set -euo pipefail
-binary=${1:?usage: image.sh DBOS FOLDER}
-out=${2:?usage: image.sh DBOS FOLDER}
+binary=${1:?usage: image.sh DBOS_SERVER FOLDER}
+out=${2:?usage: image.sh DBOS_SERVER FOLDER}
 # In the order of loading: each comes after those that it needs.
 modules=(virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_console
   virtio-rng virtio_blk failover net_failover virtio_net button evdev)

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Builds dbos with profile-guided optimisation, and leaves it at OUT_DIR/dbos.
+# Builds dbos with profile-guided optimisation, and leaves dbos and dbos-server in OUT_DIR.
 #
 # The script builds the kernel with counters, runs the loads of `dbos bench` on throwaway clusters,
-# and builds the kernel again with the counts. Where that is not possible, it copies PLAIN_BINARY.
+# and builds the kernel again with the counts. Where that is not possible, it copies PLAIN_BINARY
+# and the server beside it.
 #
 # usage: pgo.sh PLAIN_BINARY OUT_DIR
 #   LLVM_PROFDATA  llvm-profdata of rustc's LLVM version; by default that of rustup's llvm-tools
@@ -16,7 +17,7 @@ profdata=${LLVM_PROFDATA:-$tools/llvm-profdata}
 
 copy_plain() {
   echo "pgo: using the build without PGO, because $1" >&2
-  cp "$plain" "$out/dbos"
+  cp "$plain" "$plain-server" "$out"
   exit 0
 }
 
@@ -24,7 +25,7 @@ copy_plain() {
 # one of the cleaned crates.
 build() {
   ${CARGO:-cargo} clean --quiet --release -p kernel-base -p pg-wire -p raft -p raft-engine
-  PGO_FLAG=$1 ${CARGO:-cargo} build --release --locked --bin dbos
+  PGO_FLAG=$1 ${CARGO:-cargo} build --release --locked --bin dbos --bin dbos-server
 }
 
 # Ignores the user's clusters and settings.
@@ -48,7 +49,7 @@ train() {
 }
 
 mkdir -p "$out"
-rm -rf "$out/dbos" "$out/counts"
+rm -rf "$out/dbos" "$out/dbos-server" "$out/counts"
 if [ -n "${LLVM_PROFDATA:-}" ] && ! command -v "$profdata" >/dev/null; then
   echo "pgo: LLVM_PROFDATA names $profdata, which is not a program" >&2
   exit 1
@@ -66,4 +67,4 @@ train 3
 "$profdata" merge -o "$out/dbos.profdata" "$out"/counts/*.profraw
 echo "pgo: building with the counts" >&2
 build "profile-use=$out/dbos.profdata"
-cp "$built" "$out/dbos"
+cp "$built" "$built-server" "$out"

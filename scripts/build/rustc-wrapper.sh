@@ -40,7 +40,7 @@ if [[ $release_dir && ! $has_other_linker && $HOSTTYPE == x86_64 && -x $lld ]]; 
   case ${is_optimised:+${CARGO_CRATE_NAME-}} in
     kernel_base | kernel_host | kernel_node | kernel_pg_server | kernel_replication | \
       kernel_sql_engine | kernel_sql_plpgsql | kernel_sql_types | kernel_storage | \
-      pg_wire | dbos | raft | raft_engine)
+      pg_wire | dbos_server | raft | raft_engine)
       flags+=(-C linker-plugin-lto ${PGO_FLAG:+-C "$PGO_FLAG"})
       ;;
     dbos_client | ipc | bytes | mio | prost | protobuf | raft_proto | tokio)
@@ -53,7 +53,7 @@ if [[ $release_dir && ! $has_other_linker && $HOSTTYPE == x86_64 && -x $lld ]]; 
   [[ ! ${PGO_FLAG-} ]] || flags+=(-C "link-arg=-Wl,--gc-sections,-z,nostart-stop-gc")
 fi
 # Tests run thousands of short commands. A fixed address spares each one 360,000 relocations.
-if [[ $is_ci_profile && ${CARGO_BIN_NAME-} == dbos ]]; then
+if [[ $is_ci_profile && ${CARGO_BIN_NAME-} =~ ^dbos(-server)?$ ]]; then
   flags+=(-C relocation-model=static)
 fi
 # A prebuilt RocksDB needs shared libraries outside the loader's path (with-rocksdb.sh).

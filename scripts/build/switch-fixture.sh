@@ -28,6 +28,7 @@ sql() { psql -XAtq -v ON_ERROR_STOP=1 "postgres://dbos@127.0.0.1:$port/dbos" "$@
 nodes=()
 trap 'kill -9 "${nodes[@]}" 2>/dev/null || true; dbos down >/dev/null 2>&1 || true; rm -rf "$home"' EXIT
 install -D "$binary" "$home/bin/dbos"
+[ ! -e "$binary-server" ] || install "$binary-server" "$home/bin"
 cd "$home"
 
 start_two_nodes() {

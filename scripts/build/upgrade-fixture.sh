@@ -28,6 +28,7 @@ as_ann() { dbos "$1" "$2" --target "postgres://ann@127.0.0.1:$port/dbos" "${@:3}
 two_blocks() { printf '0123456789\n%.0s' {1..9000}; }
 trap 'dbos down >/dev/null 2>&1 || true; rm -rf "$home"' EXIT
 install -D "$binary" "$home/bin/dbos"
+[ ! -e "$binary-server" ] || install "$binary-server" "$home/bin"
 cd "$home"
 
 # The test runs at any later time, so nothing may expire.

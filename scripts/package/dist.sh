@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Packs a dbos binary that was built on this machine into a tarball and a .deb. Both hold the tree
-# that install.sh installs. A system without dpkg gets only the tarball.
+# Packs a dbos binary that was built on this machine, and the dbos-server beside it, into a tarball
+# and a .deb. Both hold the tree that install.sh installs. A system without dpkg gets only the tarball.
 #
 # usage: dist.sh BINARY OUT_DIR
 #   DEB_MAINTAINER  the Maintainer field of the .deb, as "Name <address>"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs a built dbos binary, stripped, with its shell completions, man pages, systemd unit,
-# AppArmor profile, licence, third-party notices and manual.
+# Installs a built dbos binary and the dbos-server beside it, stripped, with shell completions, man
+# pages, systemd unit, AppArmor profile, licence, third-party notices and manual.
 # The binary gets the second name dbosctl, because the DBOS Transact packages install a script named
 # dbos. Such a script is never replaced or removed.
 # DESTDIR, if set, is put before PREFIX. The installed files are listed in
@@ -55,6 +55,7 @@ stage() {
   local share=$tree/share
   mkdir -p "$tree/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,doc/dbos}
   "${STRIP:-strip}" -o "$tree/bin/dbos" -- "$binary"
+  "${STRIP:-strip}" -o "$tree/bin/dbos-server" -- "${binary%/*}/dbos-server"
   ln "$tree/bin/dbos" "$tree/bin/dbosctl"
   # These become links to the binary.
   mkdir -p "$tree/lib/dbos/slurm"
@@ -114,10 +115,11 @@ if [ -f "$root/$list" ]; then sort "$root/$list"; fi >"$work/old"
 sort -u "$work/old" "$work/new" >"$work/both"
 install -D -m 644 "$work/both" "$root/$list"
 # install replaces the file instead of overwriting it, so running nodes keep their binary.
-install -D -m 755 "$work/tree/bin/dbosctl" "$root/bin/dbosctl"
+# The server comes first, so that the new dbos always finds it.
+install -D -m 755 -t "$root/bin" "$work"/tree/bin/{dbos-server,dbosctl}
 while IFS= read -r file; do
   case $file in
-    bin/dbosctl) ;;
+    bin/dbosctl | bin/dbos-server) ;;
     # With a hard link, dbosctl survives when another package replaces dbos.
     bin/dbos) ln -f "$root/bin/dbosctl" "$root/$file" 2>/dev/null || install -m 755 "$work/tree/$file" "$root/$file" ;;
     lib/dbos/slurm/*) install -d "$root/lib/dbos/slurm" && ln -sfn ../../../bin/dbosctl "$root/$file" ;;
@@ -129,4 +131,5 @@ comm -23 "$work/old" "$work/new" | remove
 install -m 644 "$work/new" "$root/$list"
 is_foreign bin/dbos || echo "installed ${root%/}/bin/dbos"
 echo "installed ${root%/}/bin/dbosctl"
+echo "installed ${root%/}/bin/dbos-server"
 [ ! -f "$work/tree/bin/dbos-history" ] || echo "installed ${root%/}/bin/dbos-history"

@@ -196,7 +196,7 @@ fn binary_of(test: &Path) -> Result<PathBuf> {
     let profile = if name == "debug" { "dev" } else { &name };
     Err(
         Error::environment(format!("{} is not built", binary.display())).hint(format!(
-            "run `cargo build --profile {profile} --bin dbos` first"
+            "run `cargo build --profile {profile} --bin dbos --bin dbos-server` first"
         )),
     )
 }

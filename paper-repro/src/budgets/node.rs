@@ -103,7 +103,9 @@ impl Home {
     }
 
     pub async fn start_under_callgrind(&self) -> anyhow::Result<(Vec<Node>, Vec<Callgrind>)> {
-        let command = || callgrind::command(&self.dbos, self.folder());
+        // Callgrind does not follow `dbos` into its server.
+        let server = dbos_operation::program::server_of(&self.dbos);
+        let command = || callgrind::command(server.as_ref().unwrap_or(&self.dbos), self.folder());
         let nodes = self.spawn(command).await?;
         let counter = |node: &Node| Callgrind::of(node.child.id(), self.folder());
         let counters = nodes.iter().map(counter).collect();

@@ -6,8 +6,13 @@
 //!
 //! None of these crates depends on a node or on the SQL engine. `services/dbos` passes in what they
 //! need of those as a [`Kernel`].
+//!
+//! There are two programs, because loading one that holds a node takes longer than a short command
+//! does. `dbos` ([`client_main`]) has only the short commands, and the linker drops the rest. For any
+//! other command it replaces itself with `dbos-server` ([`server_main`]), which has them all.
 
 mod args;
+mod hand_over;
 mod help;
 
 use std::path::Path;
@@ -34,13 +39,39 @@ pub struct Kernel {
     pub replicas: &'static dyn dbos_cluster::recover::Replicas,
 }
 
-/// Runs the command in this process's arguments.
-pub fn main(kernel: &Kernel) -> ExitCode {
-    dbos_operation::observe(&Terminal);
-    inherited::raise_open_files();
+/// The main function of `dbos`.
+pub fn client_main() -> ExitCode {
+    prepare();
+    run_arguments(|command| match command {
+        // A mount runs for long, and gains from the server's allocator.
+        Command::Fs {
+            command: FsCommand::Mount(_),
+            ..
+        } => hand_over::to_server(),
+        command => run_short(command),
+    })
+}
+
+/// The main function of `dbos-server`.
+pub fn server_main(kernel: &Kernel) -> ExitCode {
+    if let Err(failure) = hand_over::accept() {
+        failure.report();
+        return ExitCode::from(failure.code);
+    }
+    prepare();
     if dbos_boot::is_process_one() {
         dbos_boot::run();
     }
+    run_arguments(|command| run(command, kernel))
+}
+
+fn prepare() {
+    dbos_operation::observe(&Terminal);
+    inherited::raise_open_files();
+}
+
+/// Runs the command in this process's arguments.
+fn run_arguments(run: impl FnOnce(Command) -> Result<()>) -> ExitCode {
     // An upgrade may replace the file later. Those who need the path report an error.
     let _ = program::path();
     let args: Vec<_> = std::env::args_os().collect();
@@ -49,7 +80,12 @@ pub fn main(kernel: &Kernel) -> ExitCode {
     }
     let args = cli_files::translate_fstab(&args).unwrap_or(Ok(args));
     let ended = match args.map(Cli::try_parse_from) {
-        Ok(Ok(cli)) => exit::end_where_output_ends(|| run(cli.command, kernel)),
+        Ok(Ok(cli)) => exit::end_where_output_ends(|| {
+            if !runs_with_removed_variable(&cli.command) {
+                dbos_cluster::refuse_removed_variable()?;
+            }
+            run(cli.command)
+        }),
         Ok(Err(error)) if error.use_stderr() => return help::usage_error(&error),
         // --help and --version.
         Ok(Err(text)) => exit::end_where_output_ends(|| exit::written(text.print())),
@@ -65,9 +101,6 @@ pub fn main(kernel: &Kernel) -> ExitCode {
 }
 
 fn run(command: Command, kernel: &Kernel) -> Result<()> {
-    if !runs_with_removed_variable(&command) {
-        dbos_cluster::refuse_removed_variable()?;
-    }
     match command {
         Command::Up { args, no_dashboard } => cli_cluster::up(&args, !no_dashboard),
         Command::Down(args) => cli_cluster::down(&args),
@@ -86,11 +119,40 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
             Ok(())
         }
         Command::Branch(args) => cli_cluster::branch(args),
+        Command::Top(args) => cli_shell::top(args),
+        Command::Workflow(args) => cli_jobs::workflow(args),
+        Command::Worker(args) => cli_jobs::worker(args),
+        Command::Runner => serve_runner(),
+        Command::Provenance(args) => cli_provenance::provenance(args),
+        Command::Replay(args) => cli_provenance::replay(args),
+        Command::Governance(args) => cli_provenance::governance(args),
+        Command::Forget(args) => cli_provenance::forget(args),
+        Command::Bench(args) => cli_demo::bench(args),
+        Command::Demo { json, keep } => cli_demo::demo(json, keep),
+        Command::Completions { shell } => help::completions(shell),
+        Command::Man { directory } => help::man_pages(&directory),
+        Command::Sql { .. }
+        | Command::Run(_)
+        | Command::Job { .. }
+        | Command::Service { .. }
+        | Command::Cron { .. }
+        | Command::Slurm { .. }
+        | Command::Quota(_)
+        | Command::Task { .. }
+        | Command::Fs { .. }
+        | Command::Queue { .. }
+        | Command::Topic { .. }
+        | Command::Msg { .. } => run_short(command),
+    }
+}
+
+/// Runs the commands that both programs have.
+fn run_short(command: Command) -> Result<()> {
+    match command {
         Command::Sql { mut args, branch } => {
             branch.enter(&mut args.target)?;
             cli_shell::sql(args)
         }
-        Command::Top(args) => cli_shell::top(args),
         Command::Run(args) => cli_jobs::run(*args),
         Command::Job { command, pool } => cli_jobs::job(command, &pool),
         Command::Service { command, pool } => cli_jobs::service(command, &pool),
@@ -98,9 +160,6 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         Command::Slurm { command } => cli_jobs::slurm::run(command),
         Command::Quota(args) => cli_jobs::quota(args),
         Command::Task { command, target } => cli_jobs::task(command, &target),
-        Command::Workflow(args) => cli_jobs::workflow(args),
-        Command::Worker(args) => cli_jobs::worker(args),
-        Command::Runner => serve_runner(),
         Command::Fs {
             command,
             branch,
@@ -127,14 +186,7 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
             cli_messages::topic(*command, &common)
         }
         Command::Msg { command, target } => cli_messages::msg(command, &target),
-        Command::Provenance(args) => cli_provenance::provenance(args),
-        Command::Replay(args) => cli_provenance::replay(args),
-        Command::Governance(args) => cli_provenance::governance(args),
-        Command::Forget(args) => cli_provenance::forget(args),
-        Command::Bench(args) => cli_demo::bench(args),
-        Command::Demo { json, keep } => cli_demo::demo(json, keep),
-        Command::Completions { shell } => help::completions(shell),
-        Command::Man { directory } => help::man_pages(&directory),
+        _ => hand_over::to_server(),
     }
 }
 

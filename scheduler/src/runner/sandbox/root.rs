@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
+use dbos_operation::program::{SERVER, server_of};
 use rustix::fs::{CWD, Mode, OFlags};
 use rustix::mount::{self, MountAttrFlags, MountFlags, MountPropagationFlags, UnmountFlags};
 use rustix::process::{Resource, Rlimit, chdir, chroot, getrlimit, pivot_root, setrlimit, umask};
@@ -130,6 +131,9 @@ impl<'a> Root<'a> {
         }
         if let Some(program) = sandbox.program.as_ref().filter(|path| path.exists()) {
             self.add((CWD, program), Path::new(PROGRAMS).join("dbos"), false)?;
+            if let Some(server) = server_of(program) {
+                self.add((CWD, &server), Path::new(PROGRAMS).join(SERVER), false)?;
+            }
             if let Some(libraries) = prebuilt_libraries() {
                 self.add((CWD, &libraries), libraries.clone(), false)?;
             }

@@ -40,7 +40,7 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 fn build_image(folder: &str) -> PathBuf {
     let image = Path::new(env!("CARGO_TARGET_TMPDIR")).join(folder);
     let binary = std::env::var_os("DBOS_IMAGE_BINARY");
-    let binary = binary.unwrap_or(env!("CARGO_BIN_EXE_dbos").into());
+    let binary = binary.unwrap_or(env!("CARGO_BIN_EXE_dbos-server").into());
     succeed(script("image.sh").arg(binary).arg(&image));
     image
 }

@@ -30,6 +30,7 @@ mod overload;
 mod own_schema;
 mod package;
 mod problems;
+mod programs;
 mod provenance;
 mod quick_build;
 mod recover;

@@ -9,9 +9,10 @@ use testkit::Home;
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 
 /// Files that every installation has below its prefix.
-const COMMON_FILES: [&str; 15] = [
+const COMMON_FILES: [&str; 16] = [
     "bin/dbos",
     "bin/dbosctl",
+    "bin/dbos-server",
     "bin/dbos-history",
     "lib/systemd/system/dbos-history.service",
     "share/bash-completion/completions/dbosctl",
@@ -94,7 +95,7 @@ fn uninstall_removes_exactly_what_install_added() {
     install(BINARY);
     check_local_tree(&prefix);
     let profile = std::fs::read_to_string(prefix.join("lib/dbos/apparmor/dbos")).unwrap();
-    assert!(profile.contains(r#"profile dbos "/opt/dbos/bin/{dbos,dbosctl}""#));
+    assert!(profile.contains(r#"profile dbos "/opt/dbos/bin/{dbos,dbosctl,dbos-server}""#));
     assert!(!prefix.join(stale).exists());
     assert_eq!(std::fs::read_dir(&clusters).unwrap().count(), 1);
     for _ in 0..2 {

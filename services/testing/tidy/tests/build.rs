@@ -68,7 +68,7 @@ fn what_is_shipped_or_measured_is_the_release_build() {
     ] {
         let commands = commands_of(goal);
         assert!(
-            commands.contains("build --release --locked --bin dbos"),
+            commands.contains("build --release --locked --bin dbos --bin dbos-server"),
             "{goal}"
         );
         for quick in ["quick", "with-rocksdb.sh", "--no-default-features"] {

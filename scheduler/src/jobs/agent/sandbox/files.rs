@@ -330,8 +330,10 @@ fn command(host: &dyn Host, account: Option<&Account>, url: &str) -> io::Result<
         rustix::process::getegid().as_raw(),
     );
     let (uid, gid) = account.map_or(own, |account| (account.uid, account.gid));
-    let mut command = Command::new(program);
+    let server = dbos_operation::program::server_of(program);
+    let mut command = Command::new(server.as_deref().unwrap_or(program));
     command
+        .arg0(program)
         .args([
             "fs",
             "mount",

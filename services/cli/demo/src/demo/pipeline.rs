@@ -10,7 +10,7 @@ use cli_console::output::spinner;
 use dbfs::{FileSystem, NewUser, Tree};
 use dbos_client::Client;
 use dbos_cluster::ClusterSpec;
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, program};
 use ipc::mq::{Broker, QueueSettings};
 use scheduler::jobs::{Jobs, has_ended};
 use serde_json::{Value, json};
@@ -65,7 +65,7 @@ impl Pipeline {
         client.script(schema).await?;
         let files = create_directories(&client).await?;
 
-        let binary = std::env::current_exe()?;
+        let binary = program::path()?;
         let env = json!({"BINARY": binary.to_string_lossy(), "CLUSTER": spec.name});
         let jobs = Jobs::new(client.clone(), POOL);
         let cashier = json!({"command": shell(include_str!("scripts/cashier.sh")), "env": env});

@@ -46,9 +46,9 @@ fn certificate(site: &Site, role: &str) -> String {
 fn worker(site: &Site, uid: Option<u32>) -> Process {
     let (url, mut command) = (certificate(site, "wrk"), site.command(""));
     if let Some(uid) = uid {
-        let libraries = "$(ldd $(which dbos) | grep -o '/[^ ]*' | grep -v '^/lib')";
+        let libraries = "$(ldd $(which dbos-server) | grep -o '/[^ ]*' | grep -v '^/lib')";
         site.sh(&format!(
-            "mkdir own; cp $(which dbos) {libraries} own; chown -R {uid} wrk"
+            "mkdir own; cp $(which dbos dbos-server) {libraries} own; chown -R {uid} wrk"
         ));
         command = Command::new(site.path("own/dbos"));
         command
