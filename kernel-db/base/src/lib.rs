@@ -54,6 +54,7 @@ pub mod random;
 mod restart;
 pub mod schema_version;
 pub mod scratch;
+pub mod seldom;
 pub mod sequence;
 pub mod shared;
 pub mod sort_key;

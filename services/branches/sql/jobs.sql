@@ -60,8 +60,16 @@ BEGIN
 END
 $$;
 
--- Drops the branch of one attempt that has ended without a merge, as when its worker died. True:
--- call it again.
+-- False if a merge of the branch would have no effect.
+CREATE OR REPLACE FUNCTION dbos_branch.has_changes(in_branch text) RETURNS bool LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (SELECT 1 FROM dbos_branch_tables(in_branch) t WHERE NOT t.is_service
+                   OR t.table_name NOT IN ('dbos_branch.locked_file', 'fs.tree', 'fs.quota', 'sched.input'))
+        OR EXISTS (SELECT 1 FROM dbos_branch_schema_changes(in_branch))
+        OR EXISTS (SELECT 1 FROM dbos_branch_notifications(in_branch))
+$$;
+
+-- Drops the branch of one attempt that has ended without a merge, as when its worker died. That of
+-- a review stays if it has changes. True: call it again.
 CREATE OR REPLACE FUNCTION dbos_branch.drop_abandoned() RETURNS bool
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
 DECLARE
@@ -80,6 +88,10 @@ BEGIN
             AND NOT (a.cause = 'exit' AND a.exit_code = 0);
         CONTINUE WHEN NOT FOUND;
         BEGIN
+            PERFORM 1 FROM sched.step s WHERE s.pool = b.pool AND s.job_id = b.job_id AND s.step = 0 AND s.review;
+            IF FOUND THEN
+                CONTINUE WHEN dbos_branch.has_changes(b.name);
+            END IF;
             PERFORM dbos_drop_branch(b.name);
             RETURN true;
         EXCEPTION WHEN undefined_object THEN

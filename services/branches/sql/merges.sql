@@ -68,7 +68,7 @@ CREATE OR REPLACE FUNCTION dbos_branch.record_merge(in_merge jsonb) RETURNS bool
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
 DECLARE
     branch text := in_merge ->> 'name';
-    job    text := coalesce(nullif(current_setting('dbos.login_job', true), ''), current_setting('dbos.job'));
+    job    text := current_setting('dbos.login_job', true);
 BEGIN
     IF starts_with(branch, 'job-' || replace(job, '/', '-') || '-') OR branch ~ '^message-[0-9a-f]{16}-' THEN
         RETURN false;

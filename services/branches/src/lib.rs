@@ -5,7 +5,9 @@
 //! schema, and has what the command line, the dashboard and the workers share, such as the [`rebase`].
 
 mod conflicts;
+pub mod folding;
 pub mod listing;
+pub mod merging;
 mod private;
 pub mod rebase;
 pub mod sides;
@@ -92,6 +94,10 @@ pub async fn create(
     lifetime: Option<Duration>,
 ) -> Result<i64> {
     let options = json!({"snapshot": snapshot, "expires_s": lifetime.map(|time| time.as_secs())});
+    create_with(client, name, &options).await
+}
+
+async fn create_with(client: &Client, name: &str, options: &serde_json::Value) -> Result<i64> {
     let sql = "SELECT dbos_create_branch($1, $2::text::jsonb)";
     Ok(client
         .query_one(sql, &[&name, &options.to_string()])
@@ -113,6 +119,12 @@ pub async fn merge(
         )
         .await?;
     Ok(row.get(0))
+}
+
+/// A text that changes with each change of the branch.
+pub async fn version(client: &Client, name: &str) -> Result<String, tokio_postgres::Error> {
+    let sql = "SELECT * FROM dbos_branch_version($1)";
+    Ok(client.query_one(sql, &[&name]).await?.get(0))
 }
 
 /// Every conflict and broken constraint that a merge would meet now. It changes nothing.

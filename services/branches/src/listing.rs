@@ -16,6 +16,11 @@ pub fn names_table(typed: &str, qualified: &str) -> bool {
     qualified == typed || qualified.strip_prefix("public.") == Some(typed)
 }
 
+/// True if the user has typed the name of an object of `dbos_branch_schema_changes`, such as `table t`.
+pub fn names_object(typed: &str, object: &str) -> bool {
+    typed.rsplit('.').next() == object.rsplit(' ').next()
+}
+
 /// False unless `top` is an absolute path.
 pub fn is_at_or_below(path: &str, top: &str) -> bool {
     let rest = path.strip_prefix(top.trim_end_matches('/'));

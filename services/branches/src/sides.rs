@@ -109,6 +109,26 @@ impl<'v> File<'v> {
         Ok(text::decoded(content.await?))
     }
 
+    /// None if it is no regular file, or has more than `bytes_max`.
+    pub async fn bytes(self, bytes_max: i64) -> Result<Option<Vec<u8>>> {
+        if self.inode.file_type() != Inode::FILE || self.inode.size > bytes_max {
+            return Ok(None);
+        }
+        let mut bytes = Vec::new();
+        while (bytes.len() as i64) < self.inode.size {
+            let length = (self.inode.size - bytes.len() as i64).min(text::BYTES_MAX);
+            let piece = self
+                .volume
+                .read(self.inode, bytes.len() as i64, length as usize)
+                .await?;
+            if piece.is_empty() {
+                break;
+            }
+            bytes.extend(piece);
+        }
+        Ok(Some(bytes))
+    }
+
     pub async fn has_bytes_of(self, other: File<'_>) -> Result<bool> {
         if (self.inode.file_type(), self.inode.size) != (other.inode.file_type(), other.inode.size)
         {

@@ -49,7 +49,7 @@ pub enum Signal {
 
 /// The arguments of `dbos_create_branch`.
 pub struct NewBranch {
-    /// Has the name, the id, the owner and the times.
+    /// Has the name, the id, the owner and the times. A stamp is that of an open branch's base.
     pub record: Record,
     pub snapshot: Option<String>,
     /// The history window covers the base at first, and the base is pinned only if the branch lasts.

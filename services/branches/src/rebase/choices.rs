@@ -1,6 +1,6 @@
 //! The sides that the user has taken.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dbos_operation::{Failure, Result};
 use serde::Serialize;
@@ -22,6 +22,11 @@ pub struct Choices {
     tables: BTreeMap<String, Take>,
     paths: BTreeMap<String, Take>,
     otherwise: Option<Take>,
+    /// The branch's changes of these tables, and at and below these paths, are left out.
+    pub discarded_tables: Vec<String>,
+    pub discarded_paths: BTreeSet<String>,
+    /// For a merge: the paths with a conflict, which only the rules of `harmless` may resolve.
+    pub unattended: BTreeSet<String>,
 }
 
 impl Choices {
@@ -80,11 +85,22 @@ impl Choices {
             .iter()
             .rev()
             .find(|(top, _)| is_at_or_below(path, top));
-        nearest.map(|(_, take)| *take).or(self.otherwise)
+        let is_disposable = !self.unattended.is_empty() && super::harmless::is_bytecode(path);
+        let chosen = nearest.map(|(_, take)| *take).or(self.otherwise);
+        chosen.or(is_disposable.then_some(Take::Trunk))
+    }
+
+    pub fn discards(&self, path: &str) -> bool {
+        self.discarded_paths
+            .iter()
+            .any(|top| is_at_or_below(path, top))
     }
 
     /// The argument of `dbos_take_changes`.
-    pub fn for_kernel(&self, omitted: Value) -> Value {
+    pub fn for_kernel(&self, mut omitted: Value) -> Value {
+        for table in &self.discarded_tables {
+            omitted[table] = json!([{}]);
+        }
         json!({"combine": self.combines, "take": self.tables, "otherwise": self.otherwise, "omit": omitted})
     }
 }

@@ -11,6 +11,7 @@ use dbos_operation::{Failure, Result};
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 
+use super::choices::Choices;
 use crate::listing::field;
 
 /// A directory that keeps its inode is not restructured.
@@ -70,8 +71,13 @@ async fn entries(client: &Client, branch: &str) -> Result<Entries> {
 }
 
 impl Contested {
-    /// `conflicts` are rows of `dbos_branch.conflicts`.
-    pub async fn find(client: &Client, branch: &str, conflicts: &[Value]) -> Result<Self> {
+    /// `conflicts` are rows of `dbos_branch.conflicts`. The paths that `choices` discards are contested too.
+    pub async fn find(
+        client: &Client,
+        branch: &str,
+        conflicts: &[Value],
+        choices: &Choices,
+    ) -> Result<Self> {
         let mut contested = Self::default();
         let mut lost_directories = BTreeSet::new();
         for conflict in conflicts {
@@ -85,8 +91,15 @@ impl Contested {
                 contested.tree(user).inodes.insert(inode);
             }
         }
-        if !contested.trees.is_empty() {
+        if !contested.trees.is_empty() || !choices.discarded_paths.is_empty() {
             contested.entries = entries(client, branch).await?;
+        }
+        for (user, entries) in &contested.entries {
+            let paths = entries.keys().map(String::as_str).chain(["/"]);
+            for path in paths.filter(|path| choices.discards(path)) {
+                let tree = contested.trees.entry(user.clone()).or_default();
+                tree.paths.insert(path.to_owned());
+            }
         }
         for (user, tree) in &mut contested.trees {
             let is_lost = |path: &str| lost_directories.contains(&(user.as_str(), path));

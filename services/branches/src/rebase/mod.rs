@@ -4,14 +4,19 @@
 //! one. The kernel moves the rows. It leaves out those of files with a conflict (`contested`), because a
 //! file spans many rows. The rebase decides these by path (`plan`), and writes them through the file
 //! system (`replay`). Last, one transaction puts the successor in the old branch's place.
+//!
+//! A successor also serves to discard a part of a branch (`revert`), and to merge past `harmless` conflicts.
 
 mod choices;
 mod contested;
+mod harmless;
 mod lines;
 mod plan;
 mod replay;
+mod revert;
 mod versions;
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
@@ -22,12 +27,13 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 
-use crate::listing::rows;
-use crate::sides::{InBranch, Sides};
+use crate::listing::{field, rows};
+use crate::sides::{InBranch, Side, Sides};
 use crate::{Conflict, MERGE_SETTINGS, failure};
 use choices::Choices;
 use contested::Contested;
 use plan::Plan;
+pub use revert::revert;
 
 /// Of a successor whose process was killed.
 const SUCCESSOR_LIFETIME: Duration = Duration::from_secs(86_400);
@@ -57,11 +63,12 @@ pub enum Outcome {
     Unresolved(Vec<Conflict>),
 }
 
-struct Rebase<'a> {
+/// A new branch that is to take the place of another.
+pub(crate) struct Successor<'a> {
     trunk: &'a Client,
     servers: &'a dyn Servers,
-    request: &'a Request,
-    successor: String,
+    branch: &'a str,
+    pub name: String,
 }
 
 /// `trunk` is a session on `servers` with [`MERGE_SETTINGS`], in a database that has
@@ -78,56 +85,111 @@ pub fn run<'a>(
 }
 
 async fn rebase(trunk: &Client, servers: &dyn Servers, request: &Request) -> Result<Outcome> {
-    crate::require(trunk, &request.branch)
-        .await
-        .map_err(failure)?;
-    let mut hasher = DefaultHasher::new();
-    request.branch.hash(&mut hasher);
-    let prefix = format!("rebase-{:016x}-", hasher.finish());
-    // That of another role stays until it expires.
-    let _ = trunk.execute(DROP_EARLIER, &[&prefix]).await;
-    let rebase = Rebase {
-        trunk,
-        servers,
-        request,
-        successor: format!("{prefix}{:.6}", uuid::Uuid::new_v4().simple().to_string()),
+    let successor = Successor::create(trunk, servers, &request.branch, false).await?;
+    let filled = async {
+        let _progress = Progress::start_quietly("rebasing");
+        let conflicts = rows(trunk, CONFLICTS, &[&request.branch]).await?;
+        let choices = Choices::new(request, &conflicts)?;
+        successor.fill(&conflicts, &choices).await
     };
-    crate::create(trunk, &rebase.successor, None, Some(SUCCESSOR_LIFETIME)).await?;
-    let outcome = rebase.fill_and_replace().await;
-    if !matches!(outcome, Ok(Outcome::Rebased { .. })) {
-        let _ = crate::discard(trunk, &rebase.successor).await;
-    }
-    outcome
+    successor.finish(filled.await).await
 }
 
-impl Rebase<'_> {
-    async fn fill_and_replace(&self) -> Result<Outcome> {
-        let progress = Progress::start_quietly("rebasing");
-        let conflicts = self.fill_successor().await?;
-        progress.finish();
-        if !conflicts.is_empty() {
-            return Ok(Outcome::Unresolved(conflicts));
+impl<'a> Successor<'a> {
+    /// With `keeps_base`, it begins where `branch` does.
+    pub async fn create(
+        trunk: &'a Client,
+        servers: &'a dyn Servers,
+        branch: &'a str,
+        keeps_base: bool,
+    ) -> Result<Self> {
+        crate::require(trunk, branch).await.map_err(failure)?;
+        let mut hasher = DefaultHasher::new();
+        branch.hash(&mut hasher);
+        let prefix = format!("rebase-{:016x}-", hasher.finish());
+        // That of another role stays until it expires.
+        let _ = trunk.execute(DROP_EARLIER, &[&prefix]).await;
+        let name = format!("{prefix}{:.6}", uuid::Uuid::new_v4().simple().to_string());
+        let mut options = json!({"expires_s": SUCCESSOR_LIFETIME.as_secs()});
+        if keeps_base {
+            options["base_of"] = branch.into();
         }
-        let stamp = self.replace().await?;
-        Ok(Outcome::Rebased { stamp })
+        crate::create_with(trunk, &name, &options).await?;
+        Ok(Self {
+            trunk,
+            servers,
+            branch,
+            name,
+        })
+    }
+
+    /// Replaces the old branch if [`Successor::fill`] has left no conflict, and drops the successor otherwise.
+    async fn finish(&self, filled: Result<Vec<Conflict>>) -> Result<Outcome> {
+        let outcome = match filled {
+            Ok(left) if left.is_empty() => {
+                self.replace().await.map(|stamp| Outcome::Rebased { stamp })
+            }
+            filled => filled.map(Outcome::Unresolved),
+        };
+        if !matches!(outcome, Ok(Outcome::Rebased { .. })) {
+            self.discard().await;
+        }
+        outcome
+    }
+
+    pub async fn discard(&self) {
+        let _ = crate::discard(self.trunk, &self.name).await;
     }
 
     fn successor_servers(&self) -> InBranch<'_> {
-        InBranch::new(self.servers, &self.successor)
+        InBranch::new(self.servers, &self.name)
     }
 
-    /// Returns the conflicts that the user's choices leave.
-    async fn fill_successor(&self) -> Result<Vec<Conflict>> {
-        let branch = &self.request.branch;
-        let conflicts = rows(self.trunk, CONFLICTS, &[branch]).await?;
-        let choices = Choices::new(self.request, &conflicts)?;
-        let contested = Contested::find(self.trunk, branch, &conflicts).await?;
+    /// Takes the branch's changes, and resolves the harmless conflicts. Returns the other conflicts,
+    /// and the caches that stay as they are on the trunk.
+    pub async fn fill_unattended(&self) -> Result<(Vec<Conflict>, BTreeSet<String>)> {
+        let conflicts = rows(self.trunk, CONFLICTS, &[&self.branch]).await?;
+        let mut choices = Choices::default();
+        let mut by_user = std::collections::BTreeMap::<&str, BTreeSet<String>>::new();
+        for conflict in conflicts.iter().filter(|row| row["path"].is_string()) {
+            let paths = by_user.entry(field(conflict, "user_name")).or_default();
+            paths.insert(field(conflict, "path").to_owned());
+        }
+        // The choices hold for all trees, and one user's mark must not discard another's files.
+        if let [(user, paths)] = Vec::from_iter(&by_user)[..]
+            && self.has_only_files_of(user).await?
+        {
+            let mut sides = Sides::open(self.trunk, self.servers, self.branch).await?;
+            let found =
+                async { harmless::caches(&sides.tree(Side::Base, user).await?, paths).await }.await;
+            sides.close().await;
+            choices.discarded_paths = found?;
+        }
+        choices.unattended = by_user.into_values().flatten().collect();
+        Ok((
+            self.fill(&conflicts, &choices).await?,
+            choices.discarded_paths,
+        ))
+    }
+
+    async fn has_only_files_of(&self, user: &str) -> Result<bool> {
+        let sql = "SELECT count(*) = 0 FROM dbos_branch.files($1) WHERE user_name <> $2";
+        Ok(self
+            .trunk
+            .query_one(sql, &[&self.branch, &user])
+            .await?
+            .get(0))
+    }
+
+    /// Takes the branch's changes. Returns the conflicts that the choices leave.
+    async fn fill(&self, conflicts: &[Value], choices: &Choices) -> Result<Vec<Conflict>> {
+        let contested = Contested::find(self.trunk, self.branch, conflicts, choices).await?;
         if contested.trees.is_empty() {
             return self.take_changes(choices.for_kernel(json!({}))).await;
         }
-        let mut sides = Sides::open(self.trunk, self.servers, branch).await?;
+        let mut sides = Sides::open(self.trunk, self.servers, self.branch).await?;
         let left = self
-            .take_changes_and_files(&contested, &choices, &mut sides)
+            .take_changes_and_files(&contested, choices, &mut sides)
             .await;
         sides.close().await;
         left
@@ -151,9 +213,7 @@ impl Rebase<'_> {
             .await?;
         left.extend(plans.iter().flat_map(Plan::conflicts));
         if left.is_empty() {
-            contested
-                .require_unchanged(self.trunk, &self.request.branch)
-                .await?;
+            contested.require_unchanged(self.trunk, self.branch).await?;
             for plan in &plans {
                 replay::run(plan, files.client()).await?;
             }
@@ -166,7 +226,7 @@ impl Rebase<'_> {
         successor.batch_execute(MERGE_SETTINGS).await?;
         let sql = "SELECT dbos_take_changes($1, $2::text::jsonb)";
         match successor
-            .execute(sql, &[&self.request.branch, &choices.to_string()])
+            .execute(sql, &[&self.branch, &choices.to_string()])
             .await
         {
             Ok(_) => Ok(Vec::new()),
@@ -178,7 +238,7 @@ impl Rebase<'_> {
 
     /// Returns the stamp of the new base.
     async fn replace(&self) -> Result<i64> {
-        let names: dbos_client::Params<'_> = &[&self.request.branch, &self.successor];
+        let names: dbos_client::Params<'_> = &[&self.branch, &self.name];
         let replaced = self
             .trunk
             .query_one("SELECT dbos_replace_branch($1, $2)", names);
@@ -188,8 +248,9 @@ impl Rebase<'_> {
             Err(error) if error.code().is_some() => Err(failure(error)),
             Err(error) => {
                 let message = format!("outcome unknown: {}", db::describe(&error));
-                Err(Failure::with_code(UNKNOWN, message)
-                    .hint("the branch is as it was, or rebased; run the command again"))
+                Err(Failure::with_code(UNKNOWN, message).hint(
+                    "the branch is as it was, or has the whole change; run the command again",
+                ))
             }
         }
     }

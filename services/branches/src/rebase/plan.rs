@@ -85,11 +85,16 @@ impl Plan {
         let groups = groups.iter().map(|group| group.iter().map(|at| &all[*at]));
         let groups: Vec<Vec<&Versions>> = groups.map(Iterator::collect).collect();
         for group in &groups {
+            let group = plan.discard(group, choices);
             let has_only_directories = group
                 .iter()
                 .all(|versions| versions.inodes().all(Inode::is_directory));
             // The entries of a directory decide whether it stays.
-            let size = if has_only_directories { 1 } else { group.len() };
+            let size = if has_only_directories {
+                1
+            } else {
+                group.len().max(1)
+            };
             for part in group.chunks(size) {
                 plan.decide(&base, part, choices).await?;
             }
@@ -129,6 +134,33 @@ impl Plan {
         })
     }
 
+    /// Keeps the trunk's version of the discarded paths, and returns the others. A rename is discarded
+    /// with its target, so that the file keeps a name. A revert also discards it with its source.
+    fn discard<'v>(&mut self, group: &[&'v Versions], choices: &Choices) -> Vec<&'v Versions> {
+        let number = |side: &Option<Version>| side.as_ref().map(|side| side.inode.number);
+        let vacated =
+            |versions: &Versions| number(&versions.base).filter(|_| versions.ours.is_none());
+        let created =
+            |versions: &Versions| number(&versions.ours).filter(|_| versions.base.is_none());
+        let named = || {
+            group
+                .iter()
+                .filter(|versions| choices.discards(&versions.path))
+        };
+        let targets = BTreeSet::from_iter(named().filter_map(|versions| number(&versions.ours)));
+        let sources = named().filter(|_| choices.unattended.is_empty());
+        let sources = BTreeSet::from_iter(sources.filter_map(|versions| vacated(versions)));
+        let (discarded, others): (Vec<&Versions>, _) = group.iter().partition(|versions| {
+            choices.discards(&versions.path)
+                || vacated(versions).is_some_and(|inode| targets.contains(&inode))
+                || created(versions).is_some_and(|inode| sources.contains(&inode))
+        });
+        for versions in discarded {
+            self.set(versions, Action::Keep);
+        }
+        others
+    }
+
     /// Decides paths that belong together.
     async fn decide(
         &mut self,
@@ -140,7 +172,11 @@ impl Plan {
         let combines = choices.combines && !group.iter().any(|path| path.has_hard_links());
         let mut open = Vec::new();
         for versions in group {
-            let action = self.reconcile(base, versions, combines).await?;
+            let action = if choices.unattended.contains(&versions.path) {
+                super::harmless::resolve([base, &self.ours, &self.theirs], versions).await?
+            } else {
+                self.reconcile(base, versions, combines).await?
+            };
             open.extend(action.is_none().then_some(*versions));
             self.set(versions, action.unwrap_or(Action::Keep));
             self.note_intact(base, versions).await?;

@@ -69,7 +69,9 @@ impl BranchJobs {
     pub async fn create(&self, new: NewBranch) -> Result<u64> {
         self.named.require_available()?;
         let (id, deadline) = (new.record.branch.id, Instant::now() + CREATION_TIMEOUT / 2);
+        let stamp = Some(new.record.branch.stamp).filter(|stamp| *stamp > 0);
         if new.is_brief
+            && stamp.is_none()
             && new.snapshot.is_none()
             && self.cluster.config.history_window_s >= WINDOW_MIN_S
         {
@@ -78,7 +80,7 @@ impl BranchJobs {
         let snapshot = new.snapshot.as_deref();
         let kept = self
             .snapshots
-            .change_kept(deadline, |list, _| announce(list, id, snapshot));
+            .change_kept(deadline, |list, _| announce(list, id, snapshot, stamp));
         let kept = Some(kept.await?).filter(|kept| kept.stamp.is_some());
         let registered = self.register(new.record, kept, deadline).await;
         let is_own = |kept: &Kept| kept.is_branch && kept.id == id;
@@ -193,8 +195,13 @@ impl BranchJobs {
     }
 }
 
-/// Adds the entry of a new branch. Without a snapshot it has no stamp, and stops all expiry.
-fn announce(list: &mut KeptList, id: u64, snapshot: Option<&str>) -> Result<Kept> {
+/// Adds the entry of a new branch. Without a snapshot or a given stamp it has no stamp, and stops all expiry.
+fn announce(
+    list: &mut KeptList,
+    id: u64,
+    snapshot: Option<&str>,
+    given: Option<u64>,
+) -> Result<Kept> {
     if let Some(known) = list
         .moments
         .iter()
@@ -210,7 +217,7 @@ fn announce(list: &mut KeptList, id: u64, snapshot: Option<&str>) -> Result<Kept
     let stamp = snapshot
         .map(source)
         .transpose()?
-        .and_then(|kept| kept.stamp);
+        .map_or(given, |kept| kept.stamp);
     let kept = Kept {
         expires_us: Some(after(CREATION_TIMEOUT)),
         ..entry(list, id, stamp)

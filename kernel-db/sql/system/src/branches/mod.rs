@@ -82,11 +82,14 @@ fn new_branch(name: &str, options: Option<&Value>, ctx: &ExecCtx<'_>) -> Result<
     let mut owner = role;
     let mut lifetime_s = None;
     let mut snapshot = None;
+    let mut stamp = 0;
     let mut is_brief = false;
     for (option, value) in options {
         match (option.as_str(), value) {
-            ("snapshot" | "owner" | "brief" | "expires_s", Json::Null) => {}
+            ("snapshot" | "base_of" | "owner" | "brief" | "expires_s", Json::Null) => {}
             ("snapshot", Json::String(name)) => snapshot = Some(name),
+            // For the successor of a branch that discards a part.
+            ("base_of", Json::String(name)) => stamp = relations::base_of(name, ctx)?,
             ("owner", Json::String(name)) => owner = catalog.existing_role(&name)?.meta.oid,
             ("brief", Json::Bool(value)) => is_brief = value,
             ("expires_s", Json::Number(seconds)) => lifetime_s = seconds.as_i64().or(Some(0)),
@@ -108,6 +111,7 @@ fn new_branch(name: &str, options: Option<&Value>, ctx: &ExecCtx<'_>) -> Result<
         name: name.to_owned(),
         branch: Branch {
             id,
+            stamp,
             ..Branch::default()
         },
         owner,

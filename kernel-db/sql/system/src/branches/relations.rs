@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sha2::{Digest, Sha256};
+
 use super::definitions::differences;
 use kernel_base::branch::reads::{Span, TableReads};
 use kernel_base::branch::registry::{HOME, Mark, Record};
@@ -59,6 +61,10 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
             &columns,
             schema_changes,
         )
+    }),
+    ("dbos_branch_version", |given| {
+        let columns = [("dbos_branch_version", Text)];
+        function("dbos_branch_version", (&[Text], given), &columns, version)
     }),
     ("dbos_branch_notifications", |given| {
         let columns = [("channel", Text), ("payload", Text)];
@@ -269,6 +275,37 @@ fn schema_changes(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Res
         ]);
     }
     Ok(listed(rows))
+}
+
+/// The writer of a branch may be untrusted, so the hash is one for which it finds no second content.
+fn version(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+    let Opened {
+        record,
+        base,
+        mut store,
+        ..
+    } = Opened::new(&args[0], ctx)?;
+    ctx.env.budget.earn_time();
+    let mut hash = Sha256::new_with_prefix(record.branch.id.to_be_bytes());
+    let mut add = |bytes: &[u8]| hash.update(bytes);
+    branch::visit_delta(
+        record.branch,
+        &base,
+        &mut *store,
+        &mut ctx.env.budget,
+        &mut add,
+    )?;
+    let digits = hash
+        .finalize()
+        .into_iter()
+        .take(16)
+        .map(|byte| format!("{byte:02x}"));
+    Ok(listed(vec![vec![String::from_iter(digits).into()]]))
+}
+
+/// The stamp of a branch's base.
+pub(super) fn base_of(name: String, ctx: &ExecCtx<'_>) -> Result<u64> {
+    Ok(Opened::new(&name.into(), ctx)?.record.branch.stamp)
 }
 
 /// Any role may listen on any channel of its database.

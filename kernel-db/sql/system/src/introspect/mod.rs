@@ -28,6 +28,7 @@ mod search;
 mod sequences;
 pub(crate) mod sets;
 mod sizes;
+pub(crate) mod statements;
 mod system_row_types;
 pub(crate) mod type_limits;
 pub(crate) mod updatable;

@@ -1,21 +1,23 @@
 //! `dbos branch merge`.
 
-use branches::{Conflict, failure};
+use branches::Conflict;
+use branches::merging::{self, Outcome, Request};
 use clap::Args;
+use cli_console::TargetArgs;
 use cli_console::exit::tell;
-use cli_console::output::{report, waiting};
-use dbos_operation::{Failure, Result, UNKNOWN, db};
+use cli_console::output::report;
+use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 use serde_json::json;
 use tokio_postgres::Client;
-
-/// The class of the SQLSTATEs of violated constraints.
-const CONSTRAINT_CLASS: &str = "23";
 
 #[derive(Args)]
 pub struct MergeArgs {
     /// Its name
     branch: String,
+    /// Refuse unless the branch still has this version, which `dbos branch diff` prints
+    #[arg(long, value_name = "VERSION")]
+    expect: Option<String>,
     /// Also refuse if the trunk has changed something that the branch has read
     #[arg(long)]
     serializable: bool,
@@ -24,54 +26,47 @@ pub struct MergeArgs {
     dry_run: bool,
 }
 
-pub async fn run(client: &Client, args: &MergeArgs, as_json: bool) -> Result<()> {
-    let branch = &args.branch;
-    if args.dry_run {
-        let count = check(client, args, as_json).await.map_err(failure)?;
-        if count > 0 {
-            return Err(conflicting(
-                branch,
-                format!("branch {branch} has {count} conflicts with the trunk (DB013)"),
-            ));
-        }
-        report(
-            as_json,
-            json!({"mergeable": branch}),
-            format!("branch {branch} can be merged"),
-        );
-        return Ok(());
-    }
-    match waiting(
-        "merging",
-        branches::merge(client, branch, args.serializable),
-    )
-    .await
-    {
-        Ok(rows) => {
-            report(
-                as_json,
-                json!({"merged": branch, "rows": rows}),
-                format!("branch {branch} is merged"),
-            );
+pub async fn run(
+    client: &Client,
+    args: MergeArgs,
+    target: &TargetArgs,
+    as_json: bool,
+) -> Result<()> {
+    let request = Request {
+        branch: args.branch,
+        is_serializable: args.serializable,
+        expected: args.expect,
+        is_dry_run: args.dry_run,
+    };
+    let branch = &request.branch;
+    match merging::run(client, target, &request).await? {
+        Outcome::Merged { rows, caches } => {
+            for path in caches.iter().filter(|_| !as_json) {
+                let path = escape::line(path);
+                println!(
+                    "both sides have changed the cache {path}, so it stays as it is on the trunk"
+                );
+            }
+            let (mut row, state) = if args.dry_run {
+                (json!({"mergeable": branch}), "can be merged")
+            } else {
+                (json!({"merged": branch, "rows": rows}), "is merged")
+            };
+            if !caches.is_empty() {
+                row["kept_caches"] = json!(caches);
+            }
+            report(as_json, row, format!("branch {branch} {state}"));
             Ok(())
         }
-        Err(error) => Err(not_merged(client, args, error, as_json).await),
+        Outcome::Conflicts(conflicts) => {
+            print_conflicts(&conflicts, as_json);
+            Err(conflicting(&request, &conflicts))
+        }
+        Outcome::Violated(violations, failure) => {
+            print_conflicts(&violations, as_json);
+            Err(failure)
+        }
     }
-}
-
-/// Prints the conflicts, and returns their number.
-async fn check(
-    client: &Client,
-    args: &MergeArgs,
-    as_json: bool,
-) -> Result<usize, tokio_postgres::Error> {
-    let conflicts = waiting(
-        "checking",
-        branches::check(client, &args.branch, args.serializable),
-    )
-    .await?;
-    print_conflicts(&conflicts, as_json);
-    Ok(conflicts.len())
 }
 
 pub fn print_conflicts(conflicts: &[Conflict], as_json: bool) {
@@ -84,36 +79,40 @@ pub fn print_conflicts(conflicts: &[Conflict], as_json: bool) {
     }
 }
 
-fn conflicting(branch: &str, message: String) -> Failure {
-    Failure::new(message).hint(format!(
-        "`dbos branch rebase {branch}` combines changes or takes a side"
-    ))
+fn conflicting(request: &Request, conflicts: &[Conflict]) -> Failure {
+    let branch = &request.branch;
+    let (message, hint) = if request.is_dry_run {
+        (
+            format!(
+                "branch {branch} has {} conflicts with the trunk (DB013)",
+                conflicts.len()
+            ),
+            format!("`dbos branch rebase {branch}` combines changes or takes a side"),
+        )
+    } else {
+        (
+            format!("branch {branch} conflicts with the trunk, so nothing was merged (DB013)"),
+            format!(
+                "at most 100 conflicts are listed, and --dry-run lists all; `dbos branch rebase {branch}` resolves them"
+            ),
+        )
+    };
+    Failure::new(message).hint(keeping_both_commits(branch, conflicts).unwrap_or(hint))
 }
 
-async fn not_merged(
-    client: &Client,
-    args: &MergeArgs,
-    error: tokio_postgres::Error,
-    as_json: bool,
-) -> Failure {
-    let Some(code) = error.code().map(|code| code.code()) else {
-        return Failure::with_code(
-            UNKNOWN,
-            format!("outcome unknown: {}", db::describe(&error)),
-        )
-        .hint("run the command again: if the branch no longer exists, it was merged");
-    };
-    let conflicts = Conflict::all_of(&error);
-    if conflicts.is_empty() {
-        // The merge stops at the first violation. If the check fails too, that one is still named.
-        if code.starts_with(CONSTRAINT_CLASS) {
-            let _ = check(client, args, as_json).await;
-        }
-        return failure(error);
-    }
-    print_conflicts(&conflicts, as_json);
-    let branch = &args.branch;
-    Failure::new(format!("branch {branch} conflicts with the trunk, so nothing was merged (DB013)")).hint(format!(
-        "at most 100 conflicts are listed, and --dry-run lists all; `dbos branch rebase {branch}` resolves them"
+/// Taking a side for a git repository would leave the other side's commits without a name.
+fn keeping_both_commits(branch: &str, conflicts: &[Conflict]) -> Option<String> {
+    let (top, head) = conflicts
+        .iter()
+        .find_map(|conflict| conflict.text("path").split_once("/.git/refs/heads/"))?;
+    let quoted = |text: String| shlex::try_quote(&text).ok().map(String::from);
+    let inside = quoted(format!("/run/dbos-task/files{top}"))?;
+    let repository = quoted(format!("{top}/.git"))?;
+    let head = quoted(format!("refs/heads/{head}"))?;
+    Some(format!(
+        "both sides have made commits; to keep both, run \
+         `dbos run --branch {branch} --cwd {inside} -- git branch {branch} {head}` and \
+         `dbos branch rebase {branch} --combine --take-trunk {repository}`, and merge again; the files then \
+         have both sides' changes, and the git branch {branch} has this side's commits"
     ))
 }

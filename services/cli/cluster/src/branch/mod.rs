@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use cli_console::output::{report, waiting};
 use cli_console::{TargetArgs, block_on, table};
 use dbos_operation::{Result, db, service};
-use dbos_text::times;
+use dbos_text::{escape, times};
 use indicatif::HumanBytes;
 use serde_json::json;
 
@@ -51,6 +51,14 @@ enum Command {
     Merge(merge::MergeArgs),
     /// Move a branch's changes to today's trunk, and resolve their conflicts
     Rebase(rebase::RebaseArgs),
+    /// Discard a part of a branch's changes
+    Revert {
+        /// Its name
+        branch: String,
+        /// Tables, and absolute paths with everything below them
+        #[arg(value_name = "PATH|TABLE", required = true)]
+        parts: Vec<String>,
+    },
     /// Remove a branch with all its changes
     #[command(name = "rm", visible_alias = "drop")]
     Drop {
@@ -91,7 +99,7 @@ pub async fn run(args: BranchArgs) -> Result<()> {
     if !is_installed
         && matches!(
             args.command,
-            Command::Create { .. } | Command::Diff(_) | Command::Rebase(_)
+            Command::Create { .. } | Command::Diff(_) | Command::Rebase(_) | Command::Revert { .. }
         )
     {
         branches::install(&service::client(&args.target).await?).await?;
@@ -122,8 +130,16 @@ pub async fn run(args: BranchArgs) -> Result<()> {
             )?;
         }
         Command::Diff(wanted) => diff::run(client, &wanted, &args.target, as_json).await?,
-        Command::Merge(wanted) => merge::run(client, &wanted, as_json).await?,
+        Command::Merge(wanted) => merge::run(client, wanted, &args.target, as_json).await?,
         Command::Rebase(wanted) => rebase::run(client, wanted, &args.target, as_json).await?,
+        Command::Revert { branch, parts } => {
+            branches::rebase::revert(client, &args.target, &branch, &parts).await?;
+            let text = format!(
+                "branch {branch} no longer changes {}",
+                escape::line(&parts.join(", "))
+            );
+            report(as_json, json!({"reverted": branch, "parts": parts}), text);
+        }
         Command::Drop { branch } => {
             let text = "waiting for the branch's open transactions";
             waiting(text, branches::discard(client, &branch))

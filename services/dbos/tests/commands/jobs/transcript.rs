@@ -19,13 +19,18 @@ fn matches(pattern: &str, text: &str) -> bool {
 }
 
 /// Each sandboxed task warns of the directory and the environments that it has only inherited. They
-/// depend on the machine, so only a step that expects such a warning sees them.
-fn without_sandbox_warnings(expected: &str, found: &str) -> String {
+/// depend on the machine, so only a step that expects such a warning sees them. No step sees the
+/// version at the end of a diff.
+fn without_incidentals(expected: &str, found: &str) -> String {
     let is_warning = |line: &&str| line.contains("the sandbox lacks") && line.contains(", so ");
     let shows_them = expected.contains("the sandbox lacks");
     let lines = found.split_inclusive('\n');
     lines
         .filter(|line| shows_them || !is_warning(line))
+        .filter(|line| {
+            line.strip_prefix("version ")
+                .is_none_or(|rest| rest.trim_end().len() != 32)
+        })
         .collect()
 }
 
@@ -66,7 +71,7 @@ impl Site {
         let (printed, mut wrong) = (self.sh(&line), String::new());
         assert_eq!(printed.matches('\u{1}').count(), steps.len(), "{printed}");
         for ((command, expected), found) in steps.iter().zip(printed.split('\u{1}')) {
-            let found = without_sandbox_warnings(expected, found);
+            let found = without_incidentals(expected, found);
             if !matches(expected.trim_end(), found.trim_end()) {
                 wrong += &format!("\n$ {command}\n{found}-- expected:\n{expected}");
             }

@@ -31,6 +31,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{LeaseAsk, Slot, Store, TxnEnv};
 pub use merge::{
     Conflict, check, conflicts, discard, guard, merge, replace, stale_reads, take_changes,
+    visit_delta,
 };
 pub use reads::{digest, hide_personal_keys, reads_of};
 pub use rules::Rules;

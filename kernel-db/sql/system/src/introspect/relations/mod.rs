@@ -12,7 +12,7 @@ mod grants;
 mod information;
 mod kernel;
 mod private;
-mod roles;
+pub(super) mod roles;
 mod routines;
 mod statistics;
 mod text_search;

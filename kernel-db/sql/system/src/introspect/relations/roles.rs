@@ -147,7 +147,7 @@ fn command(policy: &Policy) -> (&'static str, &'static str) {
 
 /// A stored condition as CREATE POLICY would take it. The table's name precedes its columns only
 /// if the condition reads other relations.
-fn condition(table: &Table, text: Option<&String>) -> Option<String> {
+pub(in crate::introspect) fn condition(table: &Table, text: Option<&String>) -> Option<String> {
     let (alias, mut condition) = policy_condition(text?).ok()?;
     let reads_others = walk::relations(&condition, |_| ControlFlow::Break(())).is_break();
     let _ = walk::expressions_mut(&mut condition, |expr| {

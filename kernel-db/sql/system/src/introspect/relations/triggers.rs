@@ -128,6 +128,15 @@ pub(in crate::introspect) fn definition(catalog: &Catalog, oid: u32) -> Option<S
         Object::View(view) => view.as_table(catalog),
         other => Arc::clone(other.as_table()?),
     };
+    statement(catalog, table, trigger)
+}
+
+/// The CREATE TRIGGER statement of a trigger of `table`.
+pub(in crate::introspect) fn statement(
+    catalog: &Catalog,
+    table: &Table,
+    trigger: &Trigger,
+) -> Option<String> {
     let positions = trigger.columns.iter().filter_map(|n| table.position_of(*n));
     let columns: Vec<String> = positions
         .map(|at| quoted_identifier(&table.columns[at].name))

@@ -1,8 +1,10 @@
 //! The files in a diff. JSON has a row for each. The text folds the entries that have only moved with
-//! their directory, and those that were written again with the same bytes.
+//! their directory, and those that were written again with the same bytes. It only counts the
+//! entries of `folded` directories.
 
 use std::collections::HashMap;
 
+use branches::folding::Kind;
 use branches::listing::{field, is_at_or_below};
 use branches::sides::{File, Side, Sides};
 use branches::text;
@@ -13,12 +15,12 @@ use dbos_operation::Result;
 use dbos_text::escape;
 use serde_json::{Value, json};
 
-use super::{Diff, attributes, print_detail};
+use super::{Diff, attributes, folded, print_detail};
 
 /// A user, and a path in the branch.
 type Place = (String, String);
 
-fn old_path(file: &Value) -> &str {
+pub fn old_path(file: &Value) -> &str {
     file["old_path"].as_str().unwrap_or(field(file, "path"))
 }
 
@@ -71,35 +73,48 @@ fn place(file: &Value) -> Place {
 }
 
 impl Diff<'_> {
-    pub(super) async fn files(&self, target: &TargetArgs) -> Result<usize> {
-        let mut files = self.call("dbos_branch.files").await?;
+    pub(super) async fn files(&self, mut files: Vec<Value>, target: &TargetArgs) -> Result<usize> {
         files.retain(|file| {
             let paths = [field(file, "path"), old_path(file)];
             let is_wanted = |wanted: &String| paths.iter().any(|path| is_at_or_below(path, wanted));
             self.only.is_empty() || self.only.iter().any(is_wanted)
         });
-        let needs_content = |file: &Value| {
-            file["content_changed"].is_null() || self.limit > 0 && has_new_content(file)
-        };
-        let mut uncompared = 0;
-        if files.iter().any(needs_content) {
-            let mut sides = Sides::open(self.client, target, self.branch).await?;
-            let compared = waiting("comparing files", self.compare(&mut files, &mut sides)).await;
-            sides.close().await;
-            uncompared = compared?;
+        if files.is_empty() {
+            return Ok(0);
         }
-        self.print_files(&files);
+        let mut sides = Sides::open(self.client, target, self.branch).await?;
+        let examine = async {
+            let kinds = folded::kinds(&files, self.only, &mut sides).await?;
+            let uncompared = self.compare(&mut files, &kinds, &mut sides).await?;
+            Result::<_>::Ok((kinds, uncompared))
+        };
+        let examined = waiting("comparing files", examine).await;
+        sides.close().await;
+        let (kinds, uncompared) = examined?;
+        let count = files.len();
+        self.print_files(files, &kinds);
         if self.limit > 0 {
             self.print_rest(self.limit.saturating_add(uncompared), "text diffs");
         }
-        Ok(files.len())
+        Ok(count)
     }
 
-    /// Fills in `content_changed` and `diff`. Returns the number of the files beyond the limit.
-    async fn compare(&self, files: &mut [Value], sides: &mut Sides) -> Result<usize> {
+    /// Fills in `content_changed` and `diff`, for source files first. Returns the number of the files
+    /// beyond the limit.
+    async fn compare(
+        &self,
+        files: &mut [Value],
+        kinds: &[Kind],
+        sides: &mut Sides,
+    ) -> Result<usize> {
         let mut shown = 0;
         let mut uncompared = 0;
-        for file in files {
+        let mut files = Vec::from_iter(files.iter_mut().zip(kinds));
+        files.sort_by_key(|(_, kind)| **kind != Kind::Source);
+        for (file, kind) in files {
+            if !self.as_json && matches!(kind, Kind::Folded(_)) {
+                continue;
+            }
             if file["content_changed"].is_null() {
                 let trees = sides.of(field(file, "user_name")).await?;
                 file["content_changed"] = json!(!has_same_bytes(file, &trees).await?);
@@ -109,6 +124,8 @@ impl Diff<'_> {
                 if has_diff && shown < self.limit {
                     file["diff"] = json!("");
                 }
+            } else if *kind == Kind::Bookkeeping && !self.as_json {
+                // Naming the file shows its text.
             } else if shown == self.limit {
                 uncompared += 1;
             } else {
@@ -120,10 +137,16 @@ impl Diff<'_> {
         Ok(uncompared)
     }
 
-    fn print_files(&self, files: &[Value]) {
+    fn print_files(&self, files: Vec<Value>, kinds: &[Kind]) {
         if self.as_json {
             return files.iter().for_each(|file| self.print("file", file, ""));
         }
+        let folded_lines = folded::lines(files.iter().zip(kinds));
+        let listed = files
+            .into_iter()
+            .zip(kinds)
+            .filter(|(_, kind)| !matches!(kind, Kind::Folded(_)));
+        let files = &Vec::from_iter(listed.map(|(file, _)| file));
         let renames = Renames::of(files);
         let mut carried: HashMap<Place, usize> = HashMap::new();
         for carrier in files.iter().filter_map(|file| renames.carrier(file)) {
@@ -143,6 +166,9 @@ impl Diff<'_> {
             field(file, "diff")
                 .split_terminator('\n')
                 .for_each(print_detail);
+        }
+        for line in folded_lines {
+            self.print("folded", &Value::Null, &line);
         }
         if rewritten > 0 {
             println!("{rewritten} more entries were written again, and differ only in their times");

@@ -2,12 +2,14 @@
 
 mod attributes;
 mod files;
+mod folded;
 
-use branches::listing::{field, names_table, rows};
+use branches::listing::{field, is_at_or_below, names_object, names_table, rows};
 use clap::Args;
+use cli_console::exit::tell;
 use cli_console::{TargetArgs, table};
 use console::Style;
-use dbos_operation::Result;
+use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 use futures::TryStreamExt;
 use serde_json::{Value, json};
@@ -21,12 +23,19 @@ const ROWS: &str = "SELECT action, key::text, old_row::text, new_row::text \
     FROM dbos_branch_diff($1, $2::text::oid) d WHERE $4::text IS NULL \
     OR d.key IN (SELECT k.key FROM dbos_branch.other_keys($1, $4, $2::text::oid) k) \
     ORDER BY d.key LIMIT $3";
+/// The path `$1`, which has the name `$3` in `$2`, exists in some user's tree.
+const HAS_PATH: &str = "SELECT $1 = '/' OR EXISTS (SELECT 1 FROM public.fs_user u CROSS JOIN LATERAL ( \
+    SELECT 1 FROM public.directory d \
+    WHERE d.home = u.home AND d.user_name = u.user_name AND d.parent = $2 AND d.name = $3) e)";
+const HAS_TABLE: &str = "SELECT EXISTS (SELECT 1 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
+    WHERE c.relname = $2 AND n.nspname = $1)";
 
 #[derive(Args)]
 pub struct DiffArgs {
     /// Its name
     branch: String,
-    /// Show only these tables, and the files at and below these absolute paths
+    /// Show only these tables, and the files at and below these absolute paths. A folded directory is
+    /// listed
     #[arg(value_name = "PATH|TABLE")]
     only: Vec<String>,
     /// Show only the counts of rows and the names of files
@@ -65,7 +74,20 @@ pub async fn run(
         limit,
         as_json,
     };
-    let mut parts = diff.schema().await? + diff.tables().await? + diff.files(target).await?;
+    let version = branches::version(client, &args.branch)
+        .await
+        .map_err(branches::failure)?;
+    let changes = Changes {
+        objects: diff.call("dbos_branch_schema_changes").await?,
+        tables: diff.call("dbos_branch.tables").await?,
+        files: diff.call("dbos_branch.files").await?,
+    };
+    for name in &args.only {
+        diff.require_known(name, &changes).await?;
+    }
+    let mut parts = diff.schema(changes.objects);
+    parts += diff.tables(changes.tables).await?;
+    parts += diff.files(changes.files, target).await?;
     if args.only.is_empty() {
         parts += diff.effects().await?;
     }
@@ -76,7 +98,14 @@ pub async fn run(
     if args.only.is_empty() {
         diff.changed_inputs().await?;
     }
-    Ok(())
+    diff.print_version(&version).await
+}
+
+/// The rows of the functions that list a branch's changes.
+struct Changes {
+    objects: Vec<Value>,
+    tables: Vec<Value>,
+    files: Vec<Value>,
 }
 
 /// Prints a line below a heading. On a terminal, its sign gives it a colour.
@@ -123,18 +152,66 @@ impl Diff<'_> {
         self.only.is_empty() || self.only.iter().any(|wanted| names_table(wanted, name))
     }
 
-    async fn schema(&self) -> Result<usize> {
-        let mut changes = self.call("dbos_branch_schema_changes").await?;
+    /// A misspelt name must not look like a part without changes.
+    async fn require_known(&self, name: &str, changes: &Changes) -> Result<()> {
+        let is_below = |file: &Value| {
+            [field(file, "path"), files::old_path(file)]
+                .iter()
+                .any(|path| is_at_or_below(path, name))
+        };
+        if changes
+            .objects
+            .iter()
+            .any(|row| names_object(name, field(row, "object")))
+            || changes
+                .tables
+                .iter()
+                .any(|row| names_table(name, field(row, "table_name")))
+            || changes.files.iter().any(is_below)
+        {
+            return Ok(());
+        }
+        let found = if name.starts_with('/') {
+            let path = format!("/{}", name.trim_matches('/'));
+            let (parent, entry) = path.rsplit_once('/').unwrap_or_default();
+            let parent = if parent.is_empty() { "/" } else { parent };
+            self.client
+                .query_one(HAS_PATH, &[&path, &parent, &entry])
+                .await?
+        } else {
+            let (schema, table) = name.split_once('.').unwrap_or(("public", name));
+            self.client.query_one(HAS_TABLE, &[&schema, &table]).await?
+        };
+        if found.get(0) {
+            return Ok(());
+        }
+        let message = format!(
+            "{} is no table and no path of the cluster's files",
+            escape::line(name)
+        );
+        Err(Failure::not_found(message)
+            .hint("a path begins at the root of the files, as in /app/src.py, and not at a mount"))
+    }
+
+    /// A version stands for what was shown only if the branch has not changed meanwhile.
+    async fn print_version(&self, version: &str) -> Result<()> {
+        let branch = self.branch;
+        if branches::version(self.client, branch).await? != version {
+            tell(format!(
+                "warning: branch {branch} was written during this diff, which therefore has no version"
+            ));
+        } else if self.as_json {
+            self.print("version", &json!({"version": version}), "");
+        } else {
+            println!("version {version}");
+        }
+        Ok(())
+    }
+
+    fn schema(&self, mut changes: Vec<Value>) -> usize {
         changes.retain(|change| {
-            let name = field(change, "object")
-                .rsplit(' ')
-                .next()
-                .unwrap_or_default();
-            self.only.is_empty()
-                || self
-                    .only
-                    .iter()
-                    .any(|wanted| wanted.rsplit('.').next() == Some(name))
+            let is_wanted = |wanted: &String| names_object(wanted, field(change, "object"));
+            self.only.is_empty() || self.only.iter().any(is_wanted)
         });
         for change in &changes {
             let text = format!(
@@ -147,14 +224,13 @@ impl Diff<'_> {
                 .as_array()
                 .filter(|_| self.limit > 0 && !self.as_json);
             for line in lines.into_iter().flatten() {
-                print_detail(line.as_str().unwrap_or_default());
+                println!("  {}", escape::line(line.as_str().unwrap_or_default()));
             }
         }
-        Ok(changes.len())
+        changes.len()
     }
 
-    async fn tables(&self) -> Result<usize> {
-        let mut tables = self.call("dbos_branch.tables").await?;
+    async fn tables(&self, mut tables: Vec<Value>) -> Result<usize> {
         tables.retain(|table| {
             let is_folded = table["is_in_files"] == true && self.only.is_empty() && !self.as_json;
             self.shows_table(field(table, "table_name")) && !is_folded

@@ -46,7 +46,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::notifications::{self, Notification};
 use kernel_base::transaction::{Store, StoreMode};
 use reads::Validation;
-pub use rebase::{replace, take_changes};
+pub use rebase::{replace, take_changes, visit_delta};
 use schema::SchemaChanges;
 use target::Targets;
 

@@ -115,6 +115,19 @@ impl Merge {
 
 /// A hash of everything that a merge of the branch would write.
 fn digest(branch: Branch, base: &Base, store: &mut dyn Store, budget: &mut Budget) -> Result<u64> {
+    let mut hash = Xxh3::new();
+    visit_delta(branch, base, store, budget, &mut |bytes| hash.update(bytes))?;
+    Ok(hash.digest())
+}
+
+/// Calls `visit` with the bytes that [`digest`] covers.
+pub fn visit_delta(
+    branch: Branch,
+    base: &Base,
+    store: &mut dyn Store,
+    budget: &mut Budget,
+    visit: &mut dyn FnMut(&[u8]),
+) -> Result<()> {
     let rules = &base.rules;
     let mut ranges = Vec::from_iter(NOTES.map(|space| branch.services_lane().bounds(space, None)));
     for id in written_ids(branch, Space::Rows, store)? {
@@ -126,11 +139,10 @@ fn digest(branch: Branch, base: &Base, store: &mut dyn Store, budget: &mut Budge
             );
         }
     }
-    let mut hash = Xxh3::new();
     let mut add = |rows: Vec<(Bytes, Bytes)>| {
         for part in rows.iter().flat_map(|(key, value)| [key, value]) {
-            hash.update(&part.len().to_be_bytes());
-            hash.update(part);
+            visit(&part.len().to_be_bytes());
+            visit(part);
         }
         budget.step(rows.len() as u64)
     };
@@ -141,7 +153,7 @@ fn digest(branch: Branch, base: &Base, store: &mut dyn Store, budget: &mut Budge
             add(page)?;
         }
     }
-    Ok(hash.digest())
+    Ok(())
 }
 
 /// `dbos_replace_branch`. Returns the stamp of the new base.

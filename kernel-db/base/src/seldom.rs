@@ -4,7 +4,7 @@ use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut};
 
 /// A vector whose destructor is one comparison while it has no memory.
-pub(super) struct Seldom<T>(ManuallyDrop<Vec<T>>);
+pub struct Seldom<T>(ManuallyDrop<Vec<T>>);
 
 impl<T> Default for Seldom<T> {
     #[inline]
