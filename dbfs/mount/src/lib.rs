@@ -87,7 +87,7 @@ pub struct Mount {
 }
 
 /// How a tree is mounted.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Lets other Unix users in.
     pub allow_other: bool,
@@ -99,6 +99,8 @@ pub struct Options {
     pub owner: Option<(u32, u32)>,
     /// Keeps the paths for [`Mount::observed`].
     pub observes: bool,
+    /// Lets a sandbox show a job's files at the same path.
+    pub label: Option<dbos_client::MountLabel>,
 }
 
 impl Mount {
@@ -128,9 +130,10 @@ impl Mount {
     ) -> io::Result<Self> {
         let path = mountpoint::prepare(directory)?;
         let is_read_only = options.read_only || volume.is_read_only();
+        let config = unserved::config(is_read_only, options.allow_other, options.label.as_ref());
         let state = join(volume, top, id, &path, options).await?;
         let has_local_locks = state.session.is_none();
-        match Unserved::new(path, options.allow_other, is_read_only, has_local_locks).await {
+        match Unserved::new(path, config, has_local_locks).await {
             Ok(unserved) => Ok(unserved.serve(state)),
             Err(error) => {
                 let _ = state.leave().await;

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use rustix::mount::UnmountFlags;
 
-/// The source and the FUSE subtype in the mount table.
+/// The source in the mount table, and the FUSE subtype of a mount without a label.
 pub(crate) const SOURCE: &str = "dbfs";
 const INSTALL: &str = "install the package fuse3, and make /dev/fuse accessible: load the kernel \
     module fuse, or pass the device to the container";

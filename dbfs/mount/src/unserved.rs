@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use dbfs::posix::{Inode, Volume};
+use dbos_client::MountLabel;
 use fuser::{Config, InitFlags, KernelConfig, MountOption, SessionACL};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
@@ -83,13 +84,17 @@ pub struct Unserved {
 impl Unserved {
     /// Mounts `directory` for reading and writing. `allow_other` lets other Unix users in.
     pub async fn mount(directory: &Path, allow_other: bool) -> io::Result<Self> {
-        Self::new(mountpoint::prepare(directory)?, allow_other, false, false).await
+        Self::new(
+            mountpoint::prepare(directory)?,
+            config(false, allow_other, None),
+            false,
+        )
+        .await
     }
 
     pub(crate) async fn new(
         path: PathBuf,
-        allow_other: bool,
-        is_read_only: bool,
+        config: Config,
         has_local_locks: bool,
     ) -> io::Result<Self> {
         let late = Arc::new(Late {
@@ -97,7 +102,6 @@ impl Unserved {
             ..Late::default()
         });
         let adapter = Shortcut::new(LateState(Arc::clone(&late)));
-        let config = config(is_read_only, allow_other);
         let at = path.clone();
         let fuse = spawn_blocking(move || fuser::Session::new(adapter, at, &config)).await?;
         let fuse = fuse.map_err(mountpoint::explain)?;
@@ -175,11 +179,12 @@ impl Unserved {
     }
 }
 
-fn config(is_read_only: bool, allow_other: bool) -> Config {
+pub(crate) fn config(is_read_only: bool, allow_other: bool, label: Option<&MountLabel>) -> Config {
+    let subtype = label.and_then(MountLabel::subtype);
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName(mountpoint::SOURCE.into()),
-        MountOption::Subtype(mountpoint::SOURCE.into()),
+        MountOption::Subtype(subtype.unwrap_or_else(|| mountpoint::SOURCE.into())),
         MountOption::DefaultPermissions,
         MountOption::NoAtime,
     ];

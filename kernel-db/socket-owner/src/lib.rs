@@ -7,13 +7,14 @@
 //! The other direction needs a check too, because any user can take the port of a stopped server
 //! ([`Owner::of_server`], [`listener_uid`]).
 //!
-//! A connection that passes through a proxy or a tunnel belongs to the user of that program.
+//! A connection that passes through a proxy or a tunnel belongs to the user of that program. The
+//! proxy of a sandbox therefore connects from [`SANDBOX_SOURCE`], and such a connection has no owner.
 
 mod tasks;
 mod tcp;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
@@ -24,6 +25,9 @@ pub use tasks::Sponsor;
 /// The ParameterStatus with which a node reports that it refuses other Unix users. Its value is the
 /// node's user id. A proxy for such a node must refuse them too.
 pub const PARAMETER: &str = "dbos.unix_owner";
+
+/// The source of the connections that a worker opens on its own machine for a sandboxed task.
+pub const SANDBOX_SOURCE: Ipv4Addr = Ipv4Addr::new(127, 83, 66, 88);
 
 /// The other end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,10 +62,17 @@ impl Owner {
     /// The owner of the socket at `peer` that is connected to `local`.
     ///
     /// # Errors
-    /// `NotFound` if no process of this network namespace holds that socket.
+    /// `NotFound` if no process of this network namespace holds that socket, and `PermissionDenied`
+    /// for [`SANDBOX_SOURCE`].
     pub async fn of_tcp(local: SocketAddr, peer: SocketAddr) -> io::Result<Self> {
         let canonical = |a: SocketAddr| SocketAddr::new(a.ip().to_canonical(), a.port());
         let (local, peer) = (canonical(local), canonical(peer));
+        if peer.ip() == SANDBOX_SOURCE {
+            return Err(io::Error::new(
+                io::ErrorKind::PermissionDenied,
+                "it comes from a sandbox",
+            ));
+        }
         match tcp::from_netlink(peer, local) {
             Ok(found) => found,
             Err(_) => tokio::task::spawn_blocking(move || tcp::from_proc(peer, local)).await??,

@@ -10,17 +10,23 @@ BEGIN
     IF coalesce(jsonb_typeof(in_grants), 'null') IN ('null', 'boolean') THEN
         RETURN CASE WHEN in_grants = 'true' THEN '{}'::jsonb END;
     END IF;
-    PERFORM sched.check_keys(in_grants, ARRAY['allow_read', 'allow_write', 'allow_network', 'rootfs']);
+    PERFORM sched.check_keys(in_grants, ARRAY['allow_read', 'allow_write', 'allow_network',
+                                               'allow_host', 'rootfs']);
     SELECT * INTO g FROM jsonb_to_record(in_grants)
-        AS x (allow_read text[], allow_write text[], allow_network bool, rootfs text);
+        AS x (allow_read text[], allow_write text[], allow_network bool, allow_host text[], rootfs text);
     paths := g.allow_read || g.allow_write || coalesce(g.rootfs, '/');
     PERFORM sched.require(cardinality(paths) <= 65, 'a sandbox has at most 64 paths');
     PERFORM sched.require(starts_with(p, '/') AND length(p) < 4096,
         format('the path "%s" of the sandbox must be absolute, and shorter than 4096', left(p, 99)))
     FROM unnest(paths) p;
+    PERFORM sched.require(cardinality(g.allow_host) <= 64, 'a sandbox has at most 64 hosts')
+    WHERE g.allow_host IS NOT NULL;
+    PERFORM sched.require(h ~ '^([A-Za-z0-9_.-]{1,254}|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$',
+        format('the host "%s" of the sandbox must be HOST or HOST:PORT', left(h, 99)))
+    FROM unnest(g.allow_host) h;
     RETURN jsonb_strip_nulls(jsonb_build_object('allow_read', nullif(g.allow_read, '{}'),
         'allow_write', nullif(g.allow_write, '{}'), 'allow_network', nullif(g.allow_network, false),
-        'rootfs', g.rootfs));
+        'allow_host', nullif(g.allow_host, '{}'), 'rootfs', g.rootfs));
 END
 $$;
 

@@ -229,8 +229,9 @@ BEGIN
         (j.gang BETWEEN 1 AND 256, 'a gang has from 1 to 256 members'),
         (j.throttle IS NULL OR j.throttle >= 1 AND (j.gang IS NULL OR has_gangs),
             'the throttle must be at least 1, and a gang has none'),
-        (j.gang IS NULL OR NOT (j.atomic OR j.review OR j.serializable OR step_spec ? 'isolation'),
-            'a gang cannot be atomic; run it in a named branch'),
+        (j.gang IS NULL OR (j.gang = 1 AND j.steps = 'client' AND j.review) IS TRUE
+            OR NOT (j.atomic OR j.review OR j.serializable OR step_spec ? 'isolation'),
+            'a gang cannot be atomic, and an interactive job only with a review'),
         (j.max_failures IS NULL OR j.max_failures >= 1 AND j."array" IS NOT NULL,
             'only an array has a limit on failures, which is at least 1'),
         (j.after_corresponding IS NULL OR j."array" IS NOT NULL,

@@ -59,6 +59,8 @@ pub struct ClusterLocation {
     pub data_home: Option<String>,
     /// URLs without a password, separated by commas.
     pub urls: String,
+    /// One URL, for drivers.
+    pub task_url: String,
 }
 
 /// One runner process. Dropping it makes the runner kill its task and exit.

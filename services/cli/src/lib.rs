@@ -54,11 +54,11 @@ pub fn client_main() -> ExitCode {
 
 /// The main function of `dbos-server`.
 pub fn server_main(kernel: &Kernel) -> ExitCode {
+    prepare();
     if let Err(failure) = hand_over::accept() {
         failure.report();
         return ExitCode::from(failure.code);
     }
-    prepare();
     if dbos_boot::is_process_one() {
         dbos_boot::run();
     }

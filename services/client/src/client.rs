@@ -477,6 +477,11 @@ impl Client {
         self.inner.shared.cluster.version()
     }
 
+    /// Hex digits that tell this cluster from others. PostgreSQL has none.
+    pub fn fingerprint(&self) -> Option<&str> {
+        self.inner.shared.cluster.fingerprint.as_deref()
+    }
+
     /// Nodes and leaders as last seen; empty nodes and one partition on a plain PostgreSQL.
     pub fn topology(&self) -> Arc<Topology> {
         self.inner.shared.cluster.topology()

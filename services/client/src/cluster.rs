@@ -79,6 +79,7 @@ pub enum Place {
 pub struct Cluster {
     kind: ServerKind,
     version: String,
+    pub fingerprint: Option<String>,
     seeds: Vec<Endpoint>,
     topology: Mutex<Arc<Topology>>,
     control: tokio::sync::Mutex<Control>,
@@ -116,6 +117,10 @@ impl Cluster {
         // New connections try this server first. Of several PostgreSQL servers it is the primary.
         let found = seeds.iter().position(|seed| seed == connection.endpoint());
         seeds.rotate_left(found.unwrap_or(0));
+        let announcement = connection.wire.announcement.as_deref();
+        let fingerprint = announcement
+            .and_then(Announcement::parse)
+            .map(|parsed| parsed.fingerprint);
         let control = Control {
             connection: Some(connection),
             refreshed: None,
@@ -125,6 +130,7 @@ impl Cluster {
         Ok(Self {
             kind: ServerKind::of(&version)?,
             version,
+            fingerprint,
             is_routed: AtomicBool::new(announced.is_none()),
             unrouted_statements: AtomicU32::new(0),
             wants_routes: Arc::default(),
@@ -406,7 +412,10 @@ async fn open_and_identify(
     let connection = <Connection>::open(seed, None).await;
     let connection = connection.map_err(Failure::into_error)?;
     let announced = connection.wire.announcement.as_deref().filter(|_| is_brief);
-    if let Some(Announcement { version, topology }) = announced.and_then(Announcement::parse) {
+    if let Some(Announcement {
+        version, topology, ..
+    }) = announced.and_then(Announcement::parse)
+    {
         return Ok((connection, version, Some(topology)));
     }
     let messages = connection.simple_query("SELECT version()").await;

@@ -43,6 +43,7 @@ pub mod listener;
 pub mod local_postgres;
 mod login;
 mod migrations;
+mod mount_label;
 mod numbers;
 #[doc(hidden)]
 pub mod periods;
@@ -74,9 +75,10 @@ pub use login::{
     with_setting, without_inherited_demands, without_password,
 };
 pub use migrations::{NO_MIGRATION, Service, SqlFile};
+pub use mount_label::MountLabel;
 pub use rows::{field, first_field, first_row};
 pub use stagger::first_success;
-pub use target::{RELAY_DIRECTORY, Target};
+pub use target::{RELAY_ADDRESS, RELAY_DIRECTORY, Target};
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::{FromSql, ToSql};
 pub use transport::{Connected, LocalNode, Transport};

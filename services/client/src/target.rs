@@ -154,6 +154,8 @@ fn one_per_host(url: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<
 
 /// A Unix socket in a directory of this name is a worker's relay, and the only way to the cluster.
 pub const RELAY_DIRECTORY: &str = "dbos-task";
+/// Inside a sandbox, this address leads to the same relay.
+pub const RELAY_ADDRESS: &str = "127.84.65.83";
 
 impl Endpoint {
     /// The same log-in on another address, as a cluster's own table of nodes names it (`host:port`).
@@ -161,8 +163,12 @@ impl Endpoint {
     /// `None` also if this endpoint is on loopback and the address is not. A node listens on one
     /// address, so the client came through a forwarded port. The address belongs to another network.
     pub fn at(&self, node_id: i32, address: &str) -> Option<Self> {
-        if matches!(self.login.config.get_hosts(), [Host::Unix(path)] if path.ends_with(RELAY_DIRECTORY))
-        {
+        let is_relay = match self.login.config.get_hosts() {
+            [Host::Unix(path)] => path.ends_with(RELAY_DIRECTORY),
+            [Host::Tcp(host)] => host == RELAY_ADDRESS,
+            _ => false,
+        };
+        if is_relay {
             return None;
         }
         let (host, port) = address.rsplit_once(':')?;

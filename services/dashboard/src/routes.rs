@@ -99,6 +99,13 @@ impl Server {
         headers: &HeaderMap,
         peer: Peer,
     ) -> Result<Option<Arc<Caller>>> {
+        // The task may be confined to a branch.
+        if peer.address.ip().to_canonical() == socket_owner::SANDBOX_SOURCE {
+            return Err(Error::new(
+                StatusCode::FORBIDDEN,
+                "a sandboxed task may not use the dashboard",
+            ));
+        }
         if path == "/api/login" || !path.starts_with("/api/") {
             return Ok(None);
         }

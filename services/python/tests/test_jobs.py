@@ -103,3 +103,11 @@ def test_a_result_is_the_whole_output_of_one_attempt(cluster):
     assert cluster.jobs.submit(second, retries=1).result() == b"2\n"
     with pytest.raises(JobFailed, match="truncated"):
         cluster.jobs.submit(["head", "-c", "18000000", "/dev/zero"]).result()
+
+
+def test_a_job_records_only_the_mounts_of_its_cluster(monkeypatch, tmp_path):
+    lines = [f"5 2 0:4 / /{name} rw - fuse.dbfs.{name}.dbos.ann..%2F dbfs rw" for name in "ab"]
+    (table := tmp_path / "mountinfo").write_text("\n".join(lines))
+    monkeypatch.setattr(inherit, "MOUNT_TABLE", table)
+    assert inherit.mounts("0.4.0 4 b 1=127.0.0.1:5440") == {"DBOS_TASK_MOUNTS": lines[1]}
+    assert inherit.mounts(None) == {}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
+use sha2::{Digest, Sha256};
 
 use super::Parts;
 use crate::admin::{repartition, steps};
@@ -44,9 +45,12 @@ impl Backend for Parts {
     /// them. With these, a command can begin without a query that involves all nodes.
     fn announcement(&self) -> Option<(&'static str, String)> {
         let placement = &self.cluster.placement;
+        // The cluster's number is a secret, from which logins derive salts.
+        let digest = Sha256::digest(format!("name {}", self.cluster.config.cluster_number()));
         let mut fields = vec![
             env!("CARGO_PKG_VERSION").to_owned(),
             placement.partitions().to_string(),
+            String::from_iter(digest[..8].iter().map(|byte| format!("{byte:02x}"))),
         ];
         let nodes = placement.nodes().into_iter().take(ANNOUNCED_NODES_MAX);
         fields.extend(nodes.map(|node| format!("{}={}", node.id, node.sql)));

@@ -20,12 +20,15 @@ const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 const MISSED_FILES: &str =
     "during a failover or a stall, the task's SQL may have missed some of its new files";
 const HAS_READS: &str = "SELECT sched.has_reads($1, sched.proof($1), $2, $3)";
+const HAS_CHANGES: &str = "SELECT dbos_branch.has_changes($1)";
 const RECORD_INPUTS: &str = "SELECT sched.record_inputs($1, $2, $3, $4, $5::text::jsonb)";
 const COMMIT: &str = "SELECT sched.commit_attempt($1, $2, $3, $4, $5, $6)";
 
 pub struct Atomic {
     id: AttemptId,
     is_reviewed: bool,
+    /// The task has a user at its terminal, and cannot run again.
+    pub is_interactive: bool,
     branch: PrivateBranch,
     /// In the branch.
     pub identity: Identity,
@@ -63,6 +66,7 @@ impl Atomic {
         Ok(Self {
             id,
             is_reviewed,
+            is_interactive: false,
             branch,
             identity,
             _trunk: trunk,
@@ -73,7 +77,25 @@ impl Atomic {
         self.branch.discard().await;
     }
 
-    /// Commits the branch if the command has succeeded, and drops it otherwise.
+    /// Ends an attempt that has failed.
+    async fn abandon(mut self, log: &mut Log<'_>) {
+        if !self.is_reviewed || !self.may_have_changes().await {
+            return self.discard().await;
+        }
+        let name = &self.branch.name;
+        log.notice(&format!(
+            "it has failed, and its changes wait for your review: dbos branch diff {name}"
+        ));
+    }
+
+    async fn may_have_changes(&mut self) -> bool {
+        let PrivateBranch { name, trunk } = &mut self.branch;
+        let rows = trunk.run(HAS_CHANGES, &[name]).await.unwrap_or_default();
+        rows.first().is_none_or(|row| row.get(0))
+    }
+
+    /// Commits the branch if the command has succeeded, and drops it otherwise. A review keeps
+    /// the changes of a failed command too.
     pub async fn end(
         mut self,
         context: &Context,
@@ -85,8 +107,10 @@ impl Atomic {
             observed,
             may_have_missed_files,
         } = access.close().await;
-        // The command may also have failed for that reason.
-        if may_have_missed_files && ended.cause == Cause::Exit {
+        if may_have_missed_files && self.is_interactive {
+            log.notice(MISSED_FILES);
+        } else if may_have_missed_files && ended.cause == Cause::Exit {
+            // The command may also have failed for that reason.
             self.discard().await;
             log.notice(&format!("the changes were not merged: {MISSED_FILES}"));
             return Ended {
@@ -99,7 +123,7 @@ impl Atomic {
             if let Err(error) = observed {
                 log.notice(&error.to_string());
             }
-            self.discard().await;
+            self.abandon(log).await;
             return ended;
         }
         let Err(refusal) = self.commit(context, observed).await else {
@@ -116,8 +140,8 @@ impl Atomic {
         if context.lease.borrow().left().is_zero() {
             return Ended::because(Cause::WorkerLost);
         }
-        self.discard().await;
         log.notice(&format!("the changes were not merged: {}", refusal.message));
+        self.abandon(log).await;
         let cause = if refusal.is_conflict() {
             Cause::Conflict
         } else {

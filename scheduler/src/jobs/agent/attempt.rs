@@ -19,6 +19,7 @@ use super::owner::{Owner, harmless_variables};
 use super::sandbox::{self, Access, Files, Identity, Sandboxes, Spares};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
+use crate::jobs::spec::MOUNTS;
 use crate::runner::{Amendments, Cause, Deadline, Ended, Link, Output, Runners, Share, Start};
 use crate::steps::pmi::Abort;
 use crate::worker::may_pass;
@@ -164,6 +165,7 @@ async fn prepare(
     }
     super::discovery::rename_stored_variable(&mut start)?;
     if wanted.is_none() {
+        start.variables.remove(MOUNTS);
         super::discovery::set_variables(&context.runners, owner.as_ref(), &mut start)?;
     }
     let member = allocation.enter(context, order, &mut start).await?;
@@ -174,13 +176,15 @@ async fn prepare(
         context.runners.start_ahead(start.account.as_ref(), &wanted);
         let identity = Identity {
             login: owner.as_ref().map(|owner| owner.login().clone()),
+            owner: owner.as_ref().map(|owner| owner.role.clone()),
             job: Some(format!("{}/{}", context.jobs.pool(), order.id.job_id)),
             branch,
             ..Identity::of(&context.runners)?
         };
         if is_atomic {
-            let begun =
+            let mut begun =
                 Atomic::begin(context, order.id, identity, start.time_limit, is_reviewed).await?;
+            begun.is_interactive = wanted.has_terminals;
             let files = Files::Private(Some(&context.spare_mounts));
             match Access::provide(&begun.identity, files, wanted, &mut start).await {
                 Ok(provided) => (access, atomic) = (Some(provided), Some(begun)),
@@ -251,6 +255,11 @@ async fn execute(
             None => pending().await,
         }
     };
+    let is_in_branch = prepared
+        .start
+        .sandbox
+        .as_ref()
+        .is_some_and(|sandbox| sandbox.is_in_branch);
     let work = async {
         let ended = supervise(context, order, prepared, steering, log).await?;
         Ok(match (atomic, access) {
@@ -258,6 +267,9 @@ async fn execute(
             (None, Some(access)) => {
                 if let Some(cause) = access.failed_files().await {
                     log.notice(&format!("the mount of $DBOS_FILES has failed: {cause}"));
+                }
+                if is_in_branch {
+                    access.leave_branch(&context.sandboxes).await;
                 }
                 ended
             }

@@ -11,6 +11,7 @@ use super::owner::Owner;
 use crate::runner::{Runners, Start};
 
 const URL_VARIABLE: &str = "DBOS_CLUSTER_URL";
+const TASK_URL: &str = "DBOS_TASK_URL";
 
 /// Replaces what the task has inherited, which may name another cluster. A variable that the job
 /// sets explicitly stays.
@@ -27,6 +28,18 @@ pub fn set_variables(
     let Some(location) = runners.location.as_ref().filter(|_| !is_other_user) else {
         return Ok(());
     };
+    if [TASK_URL, URL_VARIABLE]
+        .iter()
+        .all(|name| !start.variables.contains_key(*name))
+    {
+        start
+            .variables
+            .insert(TASK_URL.into(), location.task_url.clone());
+        // It is no login, so `dbos` and the Python package go on to the variables below.
+        start
+            .variables
+            .insert("DBOS_TASK_USER".into(), String::new());
+    }
     let data_home = location.data_home.as_deref().unwrap_or_default();
     let inherited_home = variable(start, "XDG_DATA_HOME")?.filter(|folder| !folder.is_empty());
     let finds_name = !data_home.is_empty() && inherited_home.is_none_or(|home| home == data_home);

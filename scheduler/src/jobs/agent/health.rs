@@ -64,7 +64,7 @@ impl Probe {
         if let Some(sandbox) = &self.replica.sandbox
             && let Some(service) = &sandbox.service
             && (service.check_command.is_some()
-                || matches!(self.check, Some(Check::Tcp(_))) && !sandbox.grants.allow_network)
+                || matches!(self.check, Some(Check::Tcp(_))) && !sandbox.shares_network())
         {
             let mut init = tokio::net::UnixStream::connect(&service.check_socket).await?;
             return init.read_u8().await.map(|_| true);

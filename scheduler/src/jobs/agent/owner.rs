@@ -21,6 +21,7 @@ const INHERITED: [&str; 3] = ["PATH", "LANG", "TZ"];
 pub struct Owner {
     /// `None` if the task runs as the worker's own user, and that user has no entry.
     account: Option<Account>,
+    pub role: String,
     shared: SharedLogin,
     login: TaskLogin,
     /// `None` if the login has no password.
@@ -68,6 +69,7 @@ impl Owner {
         let login = login.map_err(|e| Error::other(format!("cannot create a login: {e}")))?;
         Ok(Self {
             account,
+            role,
             shared,
             url: login
                 .password

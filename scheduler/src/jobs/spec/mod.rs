@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-pub use crate::runner::{Grants, Limits, Recipients, TaskSignal};
+pub use crate::runner::{AllowedHost, Grants, Limits, Recipients, TaskSignal};
 pub use array::Array;
 pub use controls::{Awaited, Controls, Steps, TaskDependency};
 pub use submission::{Submission, directory, no_command, read_text, with_user};
@@ -33,6 +33,9 @@ pub(crate) const NAMED_DIRECTORY: &str = "DBOS_TASK_CWD";
 /// An entry of `env` that a migration has given to stored schedules and services. A sandbox that
 /// lacks their directory runs them in its writable `/tmp`. The worker removes it.
 pub(crate) const SCRATCH_DIRECTORY: &str = "DBOS_TASK_SCRATCH";
+/// An entry of `env` with the lines of the submitter's table of mounts that show the cluster's files.
+/// A sandboxed task keeps it, for the jobs that it submits.
+pub(crate) const MOUNTS: &str = "DBOS_TASK_MOUNTS";
 
 /// A job. It has one task, unless one of `array`, `gang` and `tasks` is set.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -8,7 +8,7 @@ use dbos_text::escape;
 
 use super::{Grants, JobSpec};
 use crate::jobs::Jobs;
-use crate::runner::FILES;
+use crate::runner::{FILES, FileMounts};
 
 const POOL_RULE: &str = include_str!("../../../sql/sandbox/pool_rule.sql");
 const ROLE_RULE: &str = include_str!("../../../sql/sandbox/role_rule.sql");
@@ -40,7 +40,16 @@ impl JobSpec {
         );
         let cwd = Path::new(self.task.cwd.as_deref().unwrap_or(FILES));
         let cwd = cwd.canonicalize().unwrap_or_else(|_| cwd.into());
-        if !cwd.starts_with(FILES) && !rules.iter().all(|rule| rule.covers(&cwd, true)) {
+        let is_on_mount = jobs.client().fingerprint().is_some_and(|cluster| {
+            let mounts = FileMounts::parse(FileMounts::lines_of(cluster).as_bytes());
+            mounts
+                .points_of(cluster)
+                .any(|point| cwd.starts_with(point))
+        });
+        if !cwd.starts_with(FILES)
+            && !is_on_mount
+            && !rules.iter().all(|rule| rule.covers(&cwd, true))
+        {
             notify(format!(
                 "warning: the job cannot write in {}; name a directory that the rule allows with --chdir, or {FILES} for your files",
                 escape::path(&cwd)

@@ -1,10 +1,11 @@
 //! Submits a specification to a pool.
 
-use dbos_client::{ServerKind, first_field};
+use dbos_client::{Client, ServerKind, first_field};
 use dbos_operation::{Failure, Result};
 
-use super::{Isolation, JobSpec};
+use super::{Isolation, JobSpec, MOUNTS};
 use crate::jobs::{Jobs, failure};
+use crate::runner::FileMounts;
 
 impl JobSpec {
     /// Submits the job to the pool of `jobs`, and returns its id.
@@ -16,7 +17,8 @@ impl JobSpec {
         jobs.submit(&self.to_json()).await.map_err(failure)
     }
 
-    /// Chooses a shard if there is none, checks that the job's branch exists, and omits the password.
+    /// Chooses a shard if there is none, checks that the job's branch exists, adds the mounts, and omits
+    /// the password.
     /// [`JobSpec::submit`] does this itself; the job of a schedule needs it too.
     pub async fn fit(&mut self, jobs: &Jobs) -> Result<()> {
         if let Some(Isolation::Branch(name)) = &self.task.isolation
@@ -36,7 +38,17 @@ impl JobSpec {
         };
         // Both reads share a round trip.
         (self.shard, ()) = tokio::join!(shard, self.tell_of_rules(jobs));
+        self.add_mounts(jobs.client());
         self.omit_password(jobs).await
+    }
+
+    /// Records where this process has the cluster's files mounted. A sandbox shows them there too.
+    pub fn add_mounts(&mut self, client: &Client) {
+        let inherited = std::env::var(MOUNTS).ok();
+        let table = inherited.or_else(|| client.fingerprint().map(FileMounts::lines_of));
+        if let Some(table) = table.filter(|table| !table.is_empty()) {
+            self.task.default_variable(MOUNTS, &table);
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use crate::runner::protocol::context;
 impl Sandbox {
     /// A replica gets a namespace for each attempt, because its runner binds its port outside.
     pub fn isolates_runner(&self) -> bool {
-        !self.grants.allow_network && self.service.is_none()
+        !self.shares_network() && self.service.is_none()
     }
 }
 

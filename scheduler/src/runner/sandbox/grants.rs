@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use serde::{Deserialize, Serialize};
 
-use super::file_mounts::FileMounts;
+use super::file_mounts::{FileMounts, SamePath};
+use super::hosts::AllowedHost;
 use super::{FILES, RUNTIME, Sandbox};
 use crate::runner::protocol::context;
 
@@ -23,8 +24,11 @@ pub struct Grants {
     pub allow_read: Vec<String>,
     /// Those that it may also change.
     pub allow_write: Vec<String>,
-    /// The task shares the worker's network.
+    /// The task shares the worker's network. In a branch it gets any host through the worker.
     pub allow_network: bool,
+    /// The hosts to which the worker relays the task's connections.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allow_host: Vec<AllowedHost>,
     /// A directory whose contents replace the system's directories.
     pub rootfs: Option<String>,
 }
@@ -36,6 +40,14 @@ pub(super) struct Granted {
     pub path: PathBuf,
     pub file: OwnedFd,
     pub is_writable: bool,
+}
+
+/// True if the sandbox has a directory of its own at `path`, which nothing may cover.
+pub(super) fn is_provided(path: &Path) -> bool {
+    Path::new(RUNTIME).starts_with(path)
+        || path.starts_with(RUNTIME)
+        || path.starts_with("/proc")
+        || ["/tmp", "/dev"].map(Path::new).contains(&path)
 }
 
 /// Opens a path without symbolic links, if any Unix user may read the file.
@@ -55,11 +67,19 @@ impl Grants {
         // The task's user may be able to reach its directory, but not the allowed one above.
         let cwd = cwd.map(|cwd| cwd.to_string_lossy().into_owned());
         let paths = std::collections::BTreeSet::from_iter(paths.cloned().chain(cwd));
+        let hosts = rules.iter().flat_map(|rule| &rule.allow_host);
+        let hosts = hosts.filter(|host| rules.iter().all(|rule| rule.covers_host(host)));
         Self {
+            allow_host: hosts.cloned().collect(),
             allow_write: paths.into_iter().collect(),
             allow_network: rules.iter().all(|rule| rule.allow_network),
             ..Self::default()
         }
+    }
+
+    /// True if these grants reach all ports of `host` that it names.
+    pub fn covers_host(&self, host: &AllowedHost) -> bool {
+        self.allow_network || self.allow_host.iter().any(|allowed| allowed.covers(host))
     }
 
     pub(crate) fn covers(&self, path: &Path, writes: bool) -> bool {
@@ -81,12 +101,25 @@ impl Sandbox {
                 "the network is not allowed; {RULE_HINT}"
             )));
         }
-        Ok(())
+        let is_beyond_rules =
+            |host: &&AllowedHost| !self.rules.iter().all(|rule| rule.covers_host(host));
+        match self.grants.allow_host.iter().find(is_beyond_rules) {
+            Some(host) => Err(Error::other(format!(
+                "the host {host} is not allowed; {RULE_HINT}"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Opens the paths of `--allow-read` and `--allow-write`.
     pub(super) fn open_grants(&self) -> io::Result<Vec<Granted>> {
-        let writable = self.grants.allow_write.iter();
+        // A link on the mount may lead to a directory of the machine.
+        let leaves_mount =
+            |given| std::fs::canonicalize(given).is_ok_and(|path| !self.has_same_path(&path));
+        let is_needed = |given: &&String| {
+            !self.has_same_path(given.as_ref()) || leaves_mount(given.to_string())
+        };
+        let writable = self.grants.allow_write.iter().filter(is_needed);
         if self.takes_allowed {
             let open = |given: &String| {
                 let for_writing = self.open_grant(given, true);
@@ -94,7 +127,7 @@ impl Sandbox {
             };
             return Ok(writable.flat_map(open).collect());
         }
-        let readable = self.grants.allow_read.iter();
+        let readable = self.grants.allow_read.iter().filter(is_needed);
         readable
             .map(|given| self.open_grant(given, false))
             .chain(writable.map(|given| self.open_grant(given, true)))
@@ -105,15 +138,22 @@ impl Sandbox {
     pub(super) fn open_grant(&self, given: &str, writes: bool) -> io::Result<Granted> {
         let open = || {
             // The worker's user may be unable to open a path on a mount.
-            self.keep_from_trunk(Path::new(given), writes)?;
+            let is_link_on_mount = self.has_same_path(given.as_ref());
+            if !is_link_on_mount {
+                self.keep_from_trunk(Path::new(given))?;
+            }
             let file = rustix::fs::open(given, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
             let path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
             if let Some(reason) = self.objection(&path, writes) {
                 return Err(Error::other(reason));
             }
-            self.keep_from_trunk(&path, writes)?;
+            self.keep_from_trunk(&path)?;
             Ok(Granted {
-                given: given.into(),
+                given: if is_link_on_mount {
+                    path.clone()
+                } else {
+                    given.into()
+                },
                 path,
                 file,
                 is_writable: writes,
@@ -123,39 +163,38 @@ impl Sandbox {
         open().map_err(context(format!("cannot let the task {verb} {given}")))
     }
 
-    /// Through a mount of the cluster's files, a task would write past its branch.
-    fn keep_from_trunk(&self, path: &Path, writes: bool) -> io::Result<()> {
-        if !writes || !self.is_in_branch || path.iter().any(|name| name == "..") {
+    /// True if the task's own files are at `path`, which then needs no grant.
+    pub(super) fn has_same_path(&self, path: &Path) -> bool {
+        let is_below = |same: &SamePath| path.starts_with(&same.point);
+        path.iter().all(|name| name != "..") && self.same_paths.iter().any(is_below)
+    }
+
+    /// Through a mount of the cluster's files, a task would read and write past its branch.
+    fn keep_from_trunk(&self, path: &Path) -> io::Result<()> {
+        if !self.is_in_branch || path.iter().any(|name| name == "..") {
             return Ok(());
         }
         let mounts = FileMounts::list()?;
-        let reason = if let Some(inside) = mounts.inside(path) {
-            format!(
-                "it is on a mount of the cluster's files, which is outside the job's branch; \
-                 use {} instead, as with --cwd",
-                inside.display()
-            )
-        } else if let Some(point) = mounts.below(path) {
-            format!(
-                "{} is a mount of the cluster's files, which is outside the job's branch; \
-                 grant a path beside it, and use {FILES} for the files",
-                point.display()
-            )
-        } else {
+        let Some(point) = mounts
+            .points_of(&self.cluster)
+            .find(|point| path.starts_with(point))
+        else {
             return Ok(());
         };
-        Err(Error::other(reason))
+        Err(Error::other(format!(
+            "{} is a mount of the cluster's files, which is outside the job's branch; the branch's \
+             files are in {FILES}, and wherever the submitter has mounted them",
+            point.display()
+        )))
     }
 
     fn objection(&self, path: &Path, writes: bool) -> Option<String> {
         // A task could move a secret out of its hidden place by renaming a directory above it.
         let exposes =
             |secret: &&PathBuf| path.starts_with(secret) || writes && secret.starts_with(path);
-        let is_own =
-            Path::new(RUNTIME).starts_with(path) || ["/tmp", "/dev"].map(Path::new).contains(&path);
         if !self.rules.iter().all(|rule| rule.covers(path, writes)) {
             Some(format!("it is not allowed; {RULE_HINT}"))
-        } else if is_own || path.starts_with("/proc") || writes && path.starts_with("/sys") {
+        } else if is_provided(path) || writes && path.starts_with("/sys") {
             Some(
                 "the sandbox has its own; name a file or a directory elsewhere, or further down"
                     .into(),

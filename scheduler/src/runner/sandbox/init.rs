@@ -14,6 +14,7 @@ use rustix::io::Errno;
 use rustix::process::{self, DumpableBehavior, Pid, PidfdFlags, Signal, WaitOptions};
 use serde::{Deserialize, Serialize};
 
+use super::network::Forwards;
 use super::root::Root;
 use super::service::{Checks, Listeners};
 use super::{Sandbox, dedicated, missing, restrict, sys};
@@ -63,10 +64,15 @@ impl Init {
         let filter = dedicated::prepare(sandbox)?;
         let (mut channel, theirs) = UnixStream::pair()?;
         let listeners = Listeners::bind(sandbox)?;
-        let kept = Vec::from_iter(listeners.descriptors().chain([theirs.as_raw_fd()]));
+        let mut forwards = Forwards::default();
+        if sandbox.isolates_runner() {
+            forwards = Forwards::bind(sandbox)?;
+        }
+        let kept = listeners.descriptors().chain(forwards.descriptors());
+        let kept = Vec::from_iter(kept.chain([theirs.as_raw_fd()]));
         let mut namespaces =
             libc::CLONE_NEWUSER | libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
-        if !sandbox.grants.allow_network && !sandbox.isolates_runner() {
+        if !sandbox.shares_network() && !sandbox.isolates_runner() {
             namespaces |= libc::CLONE_NEWNET;
         }
         // This runner serves one job, whose further tasks would only repeat the warnings.
@@ -77,9 +83,12 @@ impl Init {
                 directory_hint: missing::directory_hint(start, sandbox),
                 warns,
             };
-            let confined = confine(start, sandbox, &theirs, filter, &expected)
+            let confined = confine(start, sandbox, &theirs, filter, &expected, &mut forwards)
                 .map_err(context("cannot set up the sandbox"));
-            match confined.and_then(|()| launch(start, sandbox, stored, listeners, &expected)) {
+            let launched =
+                confined.and_then(|()| launch(start, sandbox, stored, listeners, &expected));
+            // Until then, the listeners queue their connections.
+            match launched.and_then(|launched| forwards.serve().map(|()| launched)) {
                 Ok((command, checks)) => reap(command, &checks, &theirs),
                 Err(error) => send(&theirs, &Report::Refused(Ended::not_started(&error))),
             }
@@ -185,6 +194,7 @@ fn confine(
     mut runner: &UnixStream,
     filter: &restrict::Filter,
     expected: &Expected,
+    forwards: &mut Forwards,
 ) -> io::Result<()> {
     runner.read_exact(&mut [0])?;
     let mut root = Root::begin(sandbox).map_err(context(NO_NAMESPACES))?;
@@ -203,11 +213,16 @@ fn confine(
     // A change of the user resets both. This process has a copy of the runner's memory.
     process::set_parent_process_death_signal(Some(Signal::KILL))?;
     process::set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
-    let writable = root.enter(start.memory, !expected.environments.is_empty())?;
-    if !sandbox.grants.allow_network && !sandbox.isolates_runner() {
-        sys::start_loopback().map_err(context("cannot start the loopback interface"))?;
+    if sandbox.has_terminals {
+        // Otherwise `/dev/tty` would be the worker's terminal.
+        process::setsid()?;
     }
-    restrict::apply(&writable, filter, start)
+    let writable = root.enter(start.memory, !expected.environments.is_empty())?;
+    if !sandbox.shares_network() && !sandbox.isolates_runner() {
+        sys::start_loopback().map_err(context("cannot start the loopback interface"))?;
+        *forwards = Forwards::bind(sandbox)?;
+    }
+    restrict::apply(writable, filter, start)
 }
 
 fn launch(

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 
-use super::file_mounts::FileMounts;
 use super::{FILES, NO_DIRECTORY, Sandbox};
 use crate::runner::protocol::Start;
 
@@ -86,16 +85,16 @@ pub fn replace_environments(start: &mut Start, environments: &[PathBuf]) -> Vec<
 
 /// How the task gets its directory, should it lack that. Call this outside.
 pub fn directory_hint(start: &Start, sandbox: &Sandbox) -> String {
-    let among_files = || {
-        let cwd = start.cwd.as_deref().filter(|cwd| !cwd.starts_with(FILES))?;
-        FileMounts::list().ok()?.inside(cwd)
-    };
-    match sandbox.files.as_ref().and_then(|_| among_files()) {
-        Some(inside) => format!("it is among your files, so pass --cwd {}", inside.display()),
-        None if sandbox.is_in_branch => format!(
-            "--cwd {FILES} works in the job's branch, and --allow-write grants it outside that"
-        ),
-        None => "--allow-write grants it".to_owned(),
+    let cwd = start.cwd.clone().unwrap_or_default();
+    if !sandbox.is_in_branch {
+        "--allow-write grants it".to_owned()
+    } else if sandbox.has_same_path(&cwd) {
+        "the job's branch does not have it".to_owned()
+    } else {
+        format!(
+            "the job's branch is on your mount of the cluster's files, and in {FILES}; \
+             --allow-write grants a directory outside the branch"
+        )
     }
 }
 

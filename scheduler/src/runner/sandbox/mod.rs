@@ -5,11 +5,11 @@
 //!
 //! 1. It waits until the runner has mapped its ids and moved it into the task's cgroup.
 //! 2. It builds a new root directory (`root`, `mounts`), from the paths that the task may have
-//!    (`grants`).
+//!    (`grants`, `file_mounts`).
 //! 3. It gives up its capabilities, and applies Landlock and a seccomp filter (`restrict`).
 //! 4. It checks that the task has its directory (`missing`).
-//! 5. It starts the command, and reports its status. For a service it also forwards the port and
-//!    runs the health checks (`service`).
+//! 5. It starts the command, and reports its status. It forwards the task's connections to the worker
+//!    (`network`). For a service it also forwards the port and runs the health checks (`service`).
 //!
 //! Linux kills all processes of the namespace when process 1 ends.
 //!
@@ -20,9 +20,11 @@
 mod dedicated;
 mod file_mounts;
 mod grants;
+mod hosts;
 mod init;
 mod missing;
 mod mounts;
+mod network;
 mod restrict;
 mod root;
 mod service;
@@ -36,14 +38,19 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use crate::jobs::agent::TaskLogin;
+pub use file_mounts::{FileMounts, SamePath};
 pub use grants::{Grants, open_public};
+pub use hosts::AllowedHost;
 pub use init::Init;
 pub use missing::is_scratch;
+pub use network::{Forward, Route};
 pub use service::Service;
 
 /// Where a task finds what its worker provides. The last part is `dbos_client::RELAY_DIRECTORY`.
 pub const RUNTIME: &str = "/run/dbos-task";
 pub const SOCKET_NAME: &str = ".s.PGSQL.5432";
+/// The user in a task's own URLs. It stands for the task's owner.
+pub const TASK_USER: &str = "task";
 pub const FILES: &str = "/run/dbos-task/files";
 pub const PROGRAMS: &str = "/run/dbos-task/bin";
 /// Empty and read-only. A task that lacks its directory runs here.
@@ -62,20 +69,35 @@ pub struct SystemView {
     pub mounted: Vec<PathBuf>,
 }
 
+/// What the connections at one socket may do.
+#[derive(Clone)]
+pub struct Terms {
+    /// None if the job has no owner. The connections then use the worker's own login.
+    pub login: Option<TaskLogin>,
+    /// Startup settings that the task cannot change.
+    pub options: String,
+    /// Only the hosts and the network count.
+    pub grants: Grants,
+}
+
 /// What sandboxes need of the program that runs the worker.
 pub trait Host: Send + Sync {
-    /// Serves the database connections that arrive at `listener`, until it is dropped. They use
-    /// `login`, or the worker's own if the job has no owner. `options` are startup settings that
-    /// the task cannot change. `is_used` is set before the first one is served.
+    /// Serves the connections that arrive at `listener`, each by its [`Route`], until it is dropped.
+    /// `is_used` is set before the first one is served.
     fn relay(
         &self,
         listener: tokio::net::UnixListener,
-        login: Option<TaskLogin>,
-        options: String,
+        terms: Terms,
         is_used: Arc<AtomicBool>,
     ) -> BoxFuture<'static, ()>;
     /// The scheduler's database.
     fn database(&self) -> &str;
+    /// The user of the worker's own login.
+    fn user(&self) -> &str;
+    /// As `Client::fingerprint`.
+    fn fingerprint(&self) -> Option<&str>;
+    /// The hosts and ports at which clients outside reach the database.
+    fn addresses(&self) -> Vec<(String, u16)>;
     /// The files and directories with the cluster's data and the worker's credentials.
     fn secrets(&self) -> Vec<PathBuf>;
     /// The program `dbos`.
@@ -112,6 +134,17 @@ pub struct Sandbox {
     pub socket: PathBuf,
     /// The mount of the owner's files.
     pub files: Option<PathBuf>,
+    /// Where the submitter has those files mounted.
+    #[serde(default)]
+    pub same_paths: Vec<SamePath>,
+    /// The cluster's fingerprint.
+    #[serde(default)]
+    pub cluster: String,
+    #[serde(default)]
+    pub forwards: Vec<Forward>,
+    /// The task may open terminals.
+    #[serde(default)]
+    pub has_terminals: bool,
     pub program: Option<PathBuf>,
     /// Further names of the program.
     pub aliases: Vec<String>,

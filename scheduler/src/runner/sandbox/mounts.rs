@@ -9,8 +9,6 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Access, CWD, FileType, Mode, OFlags};
 use rustix::mount::{self, MountFlags, MoveMountFlags, OpenTreeFlags};
 
-use super::FILES;
-
 pub const PLAIN: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV);
 const READ_ONLY: MountFlags = PLAIN.union(MountFlags::BIND).union(MountFlags::RDONLY);
 
@@ -23,6 +21,8 @@ pub struct Tree {
     pub secrets: Vec<PathBuf>,
     /// Permissions protect the system's directories, so only a readable secret counts there.
     pub is_system: bool,
+    /// It is a directory of the task's files. A look at it would cost a request to the database.
+    pub is_files: bool,
 }
 
 /// Copies the mounts at `path` below `directory`, without following a link at its end.
@@ -44,8 +44,7 @@ pub struct Mounts {
 
 impl Mounts {
     pub fn attach(&mut self, tree: &Tree) -> io::Result<()> {
-        // A look at the files' mount would cost a request to the database.
-        let is_directory = tree.target == Path::new(FILES)
+        let is_directory = tree.is_files
             || FileType::from_raw_mode(rustix::fs::fstat(&tree.mount)?.st_mode).is_dir();
         self.place(&tree.mount, &tree.target, is_directory)?;
         let is_readable = |path: &PathBuf| rustix::fs::access(path, Access::READ_OK).is_ok();
@@ -101,7 +100,8 @@ impl Mounts {
         self.create(path, || fs::create_dir(path))
     }
 
-    fn cover(&mut self, directory: &Path) -> io::Result<()> {
+    /// Hides `directory` below an empty one.
+    pub fn cover(&mut self, directory: &Path) -> io::Result<()> {
         mount::mount("cover", directory, "tmpfs", PLAIN, c"mode=755")?;
         self.covers.push(open_directory(directory)?);
         Ok(())

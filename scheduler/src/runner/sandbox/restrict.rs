@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::io::{self, Error};
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use landlock::{
-    ABI, Access, AccessFs, CompatLevel, Compatible, PathFd, Ruleset, RulesetAttr,
-    RulesetCreatedAttr, Scope, path_beneath_rules,
+    ABI, Access, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr,
+    Scope, path_beneath_rules,
 };
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
@@ -19,7 +19,7 @@ use seccompiler::{
     SeccompRule, sock_filter,
 };
 
-use super::{FILES, sys};
+use super::sys;
 use crate::runner::protocol::Start;
 
 pub type Filter = seccompiler::BpfProgram;
@@ -132,8 +132,16 @@ fn compile(
     Ok(program)
 }
 
+/// What a task may change.
+pub struct Writable {
+    /// The task's user must have the permission for each.
+    pub paths: Vec<PathBuf>,
+    /// Directories that nothing examines. For the task's files, that would cost a request.
+    pub mounts: Vec<OwnedFd>,
+}
+
 /// Restricts this process and all that it starts.
-pub fn apply(writable: &[PathBuf], filter: &Filter, start: &Start) -> io::Result<()> {
+pub fn apply(writable: Writable, filter: &Filter, start: &Start) -> io::Result<()> {
     for (resource, limit) in [(Resource::Nproc, THREADS_MAX), (Resource::Core, 0)] {
         let limit = Some(
             getrlimit(resource)
@@ -161,10 +169,7 @@ pub fn apply(writable: &[PathBuf], filter: &Filter, start: &Start) -> io::Result
         },
     )?;
     let has_asked = start.sandbox.iter().any(|sandbox| !sandbox.takes_allowed);
-    for path in writable
-        .iter()
-        .filter(|path| has_asked && *path != Path::new(FILES))
-    {
+    for path in writable.paths.iter().filter(|_| has_asked) {
         if rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_err() {
             let user = start
                 .account
@@ -176,7 +181,7 @@ pub fn apply(writable: &[PathBuf], filter: &Filter, start: &Start) -> io::Result
             )));
         }
     }
-    landlock(writable).map_err(|error| {
+    landlock(&writable).map_err(|error| {
         Error::other(format!(
             "it needs the Landlock of Linux 5.19 or later, in the boot parameter lsm: {error}"
         ))
@@ -184,7 +189,7 @@ pub fn apply(writable: &[PathBuf], filter: &Filter, start: &Start) -> io::Result
     seccompiler::apply_filter(filter).map_err(no_filter)
 }
 
-fn landlock(writable: &[PathBuf]) -> Result<(), Box<dyn std::error::Error>> {
+fn landlock(writable: &Writable) -> Result<(), Box<dyn std::error::Error>> {
     let ruleset = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
     let ruleset = ruleset.handle_access(AccessFs::from_all(ABI::V2))?;
     // Only a task with the worker's network could reach abstract sockets outside.
@@ -195,14 +200,12 @@ fn landlock(writable: &[PathBuf]) -> Result<(), Box<dyn std::error::Error>> {
         .create()?
         .add_rules(path_beneath_rules(["/"], AccessFs::from_read(ABI::V2)))?;
     let all = AccessFs::from_all(ABI::V2);
-    let (files, others): (Vec<_>, Vec<_>) =
-        writable.iter().partition(|path| **path == Path::new(FILES));
-    let rules = rules.add_rules(path_beneath_rules(others, all))?;
-    // The crate would look at the files' mount, which costs a request to the database.
-    if let Some(files) = files.first()
-        && let Some(ruleset) = Option::<OwnedFd>::from(rules.try_clone()?)
-    {
-        sys::allow_beneath(ruleset.as_fd(), PathFd::new(files)?.as_fd(), all.bits())?;
+    let rules = rules.add_rules(path_beneath_rules(&writable.paths, all))?;
+    // The crate would examine each directory.
+    if let Some(ruleset) = Option::<OwnedFd>::from(rules.try_clone()?) {
+        for mount in &writable.mounts {
+            sys::allow_beneath(ruleset.as_fd(), mount.as_fd(), all.bits())?;
+        }
     }
     rules.restrict_self()?;
     Ok(())

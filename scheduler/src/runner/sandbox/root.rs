@@ -10,12 +10,14 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use dbos_operation::program::{SERVER, server_of};
-use rustix::fs::{CWD, Mode, OFlags};
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use rustix::mount::{self, MountAttrFlags, MountFlags, MountPropagationFlags, UnmountFlags};
 use rustix::process::{Resource, Rlimit, chdir, chroot, getrlimit, pivot_root, setrlimit, umask};
 
+use super::file_mounts::FileMounts;
 use super::grants::{Granted, open_public};
 use super::mounts::{self, Mounts, PLAIN, Tree, path_of};
+use super::restrict::Writable;
 use super::{
     FILES, NO_DIRECTORY, PROGRAMS, RUNTIME, SOCKET_NAME, SYSTEM, Sandbox, SystemView, missing, sys,
 };
@@ -47,6 +49,8 @@ const LINKS: [(&str, &str); 6] = [
     ("/dev/shm", "/tmp"),
     ("/var/tmp", "/tmp"),
 ];
+const HOSTS: &str = "/etc/hosts";
+const TERMINALS: &str = "/dev/pts";
 /// The size of `/tmp` is the task's memory, up to this.
 const TMP_BYTES_MAX: u64 = 1 << 30;
 const TMP_BYTES_PER_FILE: u64 = 4096;
@@ -102,6 +106,7 @@ impl<'a> Root<'a> {
             mount,
             secrets: Vec::new(),
             is_system: false,
+            is_files: false,
             target,
             is_writable,
         });
@@ -113,6 +118,10 @@ impl<'a> Root<'a> {
         let sandbox = self.sandbox;
         for device in DEVICES.map(Path::new) {
             self.add((CWD, device), device.into(), true)?;
+        }
+        if sandbox.has_terminals {
+            self.add((CWD, Path::new("/dev/tty")), "/dev/tty".into(), true)?;
+            self.links.push(("/dev/ptmx".into(), "pts/ptmx".into()));
         }
         for path in HARDWARE
             .map(Path::new)
@@ -127,7 +136,7 @@ impl<'a> Root<'a> {
             false,
         )?;
         if let Some(files) = &sandbox.files {
-            self.add((CWD, files), FILES.into(), true)?;
+            self.add((CWD, files), FILES.into(), true)?.is_files = true;
         }
         if let Some(program) = sandbox.program.as_ref().filter(|path| path.exists()) {
             self.add((CWD, program), Path::new(PROGRAMS).join("dbos"), false)?;
@@ -143,8 +152,7 @@ impl<'a> Root<'a> {
             .extend(aliases.map(|name| (Path::new(PROGRAMS).join(name), "dbos".into())));
         // It is often a link into /run.
         let resolver = sandbox
-            .grants
-            .allow_network
+            .shares_network()
             .then(|| fs::canonicalize("/etc/resolv.conf"));
         if let Some(resolver) = resolver
             .and_then(Result::ok)
@@ -239,8 +247,8 @@ impl<'a> Root<'a> {
         Ok(())
     }
 
-    /// Makes it this process's root. Returns the paths that the task may write.
-    pub fn enter(mut self, memory: u64, has_environments: bool) -> io::Result<Vec<PathBuf>> {
+    /// Makes it this process's root.
+    pub fn enter(mut self, memory: u64, has_environments: bool) -> io::Result<Writable> {
         let own_umask = umask(Mode::from_bits_truncate(0o022));
         switch_root(memory.clamp(1 << 20, TMP_BYTES_MAX))?;
         // Parents come before their children.
@@ -250,6 +258,16 @@ impl<'a> Root<'a> {
             let failed = context(format!("cannot mount {}", tree.target.display()));
             mounts.attach(tree).map_err(failed)?;
         }
+        if self.sandbox.is_in_branch {
+            self.hide_trunk(&mut mounts)?;
+        }
+        self.add_same_paths(&mut mounts);
+        add_host_names(&self.sandbox.host_lines())?;
+        let terminals = self
+            .sandbox
+            .has_terminals
+            .then(mount_terminals)
+            .transpose()?;
         fs::create_dir(NO_DIRECTORY)?;
         if has_environments {
             missing::create_failing_python()?;
@@ -267,11 +285,98 @@ impl<'a> Root<'a> {
         setrlimit(Resource::Nofile, self.open_files)?;
         umask(own_umask);
         let writable = self.trees.into_iter().filter(|tree| tree.is_writable);
-        Ok(writable
-            .map(|tree| tree.target)
-            .chain(["/tmp".into()])
-            .collect())
+        let (files, others): (Vec<_>, Vec<_>) = writable.partition(|tree| tree.is_files);
+        let paths = others.into_iter().map(|tree| tree.target);
+        let files = files.into_iter().map(|tree| tree.mount);
+        Ok(Writable {
+            paths: paths.chain(["/tmp".into()]).collect(),
+            mounts: files.chain(terminals).collect(),
+        })
     }
+
+    /// Covers the mounts of the cluster's files that have come in below other directories.
+    fn hide_trunk(&self, mounts: &mut Mounts) -> io::Result<()> {
+        let secrets = Vec::from_iter(self.trees.iter().flat_map(|tree| &tree.secrets));
+        let mut covered: Vec<&Path> = vec![FILES.as_ref()];
+        let all = FileMounts::list()?;
+        let mut points = Vec::from_iter(all.points_of(&self.sandbox.cluster));
+        points.sort();
+        for point in points {
+            if covered.iter().any(|above| point.starts_with(above))
+                || secrets.iter().any(|secret| point.starts_with(secret))
+            {
+                continue;
+            }
+            match mounts.cover(point) {
+                // The task cannot get there either.
+                Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
+                hidden => hidden.map_err(context(format!("cannot hide {}", point.display())))?,
+            }
+            covered.push(point);
+        }
+        Ok(())
+    }
+
+    /// Shows the task's files where its submitter has them. A path stays out if the files lack its
+    /// directory, or if it would be new in a directory of the system.
+    fn add_same_paths(&mut self, mounts: &mut Mounts) {
+        let sandbox = self.sandbox;
+        for same in &sandbox.same_paths {
+            let Ok(directory) = open_in_files(&same.directory) else {
+                continue;
+            };
+            let place = (&directory, Path::new(""));
+            let Ok(tree) = self.add(place, same.point.clone(), !same.is_read_only) else {
+                continue;
+            };
+            tree.is_files = true;
+            if mounts.attach(tree).is_err() {
+                self.trees.pop();
+            }
+        }
+    }
+}
+
+/// Opens a directory of the task's files. It follows no link, which could lead out of them.
+fn open_in_files(directory: &Path) -> io::Result<OwnedFd> {
+    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let files = rustix::fs::open(FILES, flags, Mode::empty())?;
+    if directory.as_os_str().is_empty() {
+        return Ok(files);
+    }
+    let resolve = ResolveFlags::NO_SYMLINKS | ResolveFlags::BENEATH;
+    Ok(rustix::fs::openat2(
+        files,
+        directory,
+        flags,
+        Mode::empty(),
+        resolve,
+    )?)
+}
+
+/// Puts `lines` at the start of `/etc/hosts`.
+fn add_host_names(lines: &str) -> io::Result<()> {
+    // With another root directory, the file may be missing. The proxy still finds the hosts.
+    if lines.is_empty() || !Path::new(HOSTS).exists() {
+        return Ok(());
+    }
+    let copy = Path::new(RUNTIME).join("hosts");
+    fs::write(&copy, [lines.as_bytes(), &fs::read(HOSTS)?].concat())?;
+    Ok(mount::mount_bind(&copy, HOSTS)?)
+}
+
+/// Gives the sandbox terminals of its own, and returns their directory.
+fn mount_terminals() -> io::Result<OwnedFd> {
+    fs::create_dir(TERMINALS)?;
+    let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
+    mount::mount(
+        "devpts",
+        TERMINALS,
+        "devpts",
+        flags,
+        c"ptmxmode=666,mode=620,max=64",
+    )?;
+    Ok(File::open(TERMINALS)?.into())
 }
 
 /// The secrets below `source`, by the paths that they have once it is mounted at `target`.

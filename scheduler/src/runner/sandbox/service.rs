@@ -57,7 +57,7 @@ impl Listeners {
         let Some(service) = &sandbox.service else {
             return Ok(Self::default());
         };
-        let port = (!sandbox.grants.allow_network)
+        let port = (!sandbox.shares_network())
             .then(|| TcpListener::bind((&*service.host, service.port)).and_then(with_long_queue));
         Ok(Self {
             port: port

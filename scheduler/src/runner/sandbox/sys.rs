@@ -6,6 +6,7 @@
 )]
 
 use std::io;
+use std::net::{IpAddr, UdpSocket};
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -94,6 +95,51 @@ pub fn set_mount_attributes(mount: BorrowedFd<'_>, flags: MountAttrFlags) -> io:
         )
     };
     checked(result).map(drop)
+}
+
+/// Gives the loopback interface a further address. For IPv4, `index` names its alias.
+pub fn add_loopback_address(address: IpAddr, index: usize) -> io::Result<()> {
+    let result = match address {
+        IpAddr::V4(address) => {
+            let socket = UdpSocket::bind("0.0.0.0:0")?;
+            // SAFETY: zeros are a valid ifreq, and the pointer is valid during the calls.
+            unsafe {
+                let mut request: libc::ifreq = std::mem::zeroed();
+                for (letter, byte) in request
+                    .ifr_name
+                    .iter_mut()
+                    .zip(format!("lo:{index}").bytes())
+                {
+                    *letter = byte as _;
+                }
+                let mut set = |call: libc::Ioctl, octets: [u8; 4]| {
+                    // A `sockaddr_in` has the address after its port.
+                    request.ifr_ifru.ifru_addr.sa_family = libc::AF_INET as _;
+                    request.ifr_ifru.ifru_addr.sa_data[2..6]
+                        .copy_from_slice(&octets.map(|byte| byte as _));
+                    checked(libc::ioctl(socket.as_raw_fd(), call, &request).into())
+                };
+                set(libc::SIOCSIFADDR as _, address.octets())
+                    .and_then(|_| set(libc::SIOCSIFNETMASK as _, [255; 4]))
+            }
+        }
+        IpAddr::V6(address) => {
+            let socket = UdpSocket::bind("[::]:0")?;
+            // SAFETY: zeros are a valid in6_ifreq, and the pointer is valid during the call.
+            unsafe {
+                let mut request: libc::in6_ifreq = std::mem::zeroed();
+                request.ifr6_addr.s6_addr = address.octets();
+                request.ifr6_prefixlen = 128;
+                // The loopback interface is the first of each namespace.
+                request.ifr6_ifindex = 1;
+                checked(libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFADDR as _, &request).into())
+            }
+        }
+    };
+    match result {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// Brings up the loopback interface of a new network namespace.

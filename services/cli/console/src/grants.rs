@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use dbos_operation::Result;
-use scheduler::jobs::spec::{Grants, directory};
+use scheduler::jobs::spec::{AllowedHost, Grants, directory};
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct GrantArgs {
@@ -15,9 +15,12 @@ pub struct GrantArgs {
     /// repeated
     #[arg(long, value_name = "PATH")]
     allow_write: Vec<PathBuf>,
-    /// Let the sandbox use the worker's network
+    /// Let the sandbox use the worker's network; in a branch, only through an HTTP proxy
     #[arg(long)]
     allow_network: bool,
+    /// Let the sandbox reach this host, on one port or on all. May be repeated
+    #[arg(long, value_name = "HOST[:PORT]")]
+    allow_host: Vec<AllowedHost>,
 }
 
 impl GrantArgs {
@@ -32,6 +35,7 @@ impl GrantArgs {
             allow_read: absolute(&self.allow_read)?,
             allow_write: absolute(&self.allow_write)?,
             allow_network: self.allow_network,
+            allow_host: self.allow_host.clone(),
             rootfs: rootfs.map(|path| directory(Some(path))).transpose()?,
         })
     }

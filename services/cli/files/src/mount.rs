@@ -12,7 +12,7 @@ use cli_console::TargetArgs;
 use cli_console::exit::written;
 use dbfs::posix::{Inode, Volume};
 use dbfs_mount::{Mount, Observed, Options, Unserved, Use};
-use dbos_client::{Client, Login, first_field, without_password};
+use dbos_client::{Client, Login, MountLabel, first_field, without_password};
 use dbos_cluster::daemon::in_new_session;
 use dbos_operation::service;
 use dbos_operation::{Failure, Interrupts, Result, Servers};
@@ -39,7 +39,11 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
     let tree = Tree::open(args, target, user).await?;
     let mut interrupts = Interrupts::listen()?;
     let volume = tree.volume.clone();
-    let mount = Mount::start_at(volume, &tree.top, tree.id, &args.directory, options(args));
+    let options = Options {
+        label: tree.label(args).await?,
+        ..options(args)
+    };
+    let mount = Mount::start_at(volume, &tree.top, tree.id, &args.directory, options);
     let mount = unless_interrupted(mount, &mut interrupts).await?;
     let mount = mount.map_err(|error| Failure::of_file(&args.directory, &error))?;
     // The process must not keep its starter's directory busy.
@@ -106,6 +110,7 @@ const FIND_WRITE_CHECK: &str =
     "SELECT count(name::regproc) FROM unnest(ARRAY['fs.set_buffered_attributes']) name";
 
 const BRANCH: &str = "SELECT nullif(current_setting('dbos.branch', true), '')";
+const PLACE: &str = "SELECT ARRAY[current_database()::text, current_setting('dbos.branch')]";
 
 /// A mount would report an unmigrated service only after it has accepted writes.
 async fn require_migrations(client: &Client) -> Result<()> {
@@ -162,6 +167,30 @@ impl Tree {
             top,
         })
     }
+
+    /// None if the cluster has no fingerprint, or if the name of the mounted directory is not UTF-8.
+    async fn label(&self, args: &MountArgs) -> Result<Option<MountLabel>> {
+        let client = self.volume.tree().client();
+        let directory = dbfs::posix::name::decode(&args.subdirectory);
+        if args.as_of.is_some() {
+            return Ok(Some(MountLabel::default()));
+        }
+        let (Some(cluster), Ok(directory)) = (client.fingerprint(), str::from_utf8(&directory))
+        else {
+            return Ok(None);
+        };
+        let place: Vec<String> = first_field(&client.read_all(PLACE, &[]).await?)?;
+        Ok(place
+            .try_into()
+            .ok()
+            .map(|[database, branch]: [String; 2]| MountLabel {
+                cluster: cluster.into(),
+                database,
+                user: self.user.clone(),
+                branch,
+                directory: directory.into(),
+            }))
+    }
 }
 
 fn options(args: &MountArgs) -> Options {
@@ -171,6 +200,7 @@ fn options(args: &MountArgs) -> Options {
         write_back: args.write_back,
         owner: args.owner,
         observes: args.print_inputs,
+        label: None,
     }
 }
 

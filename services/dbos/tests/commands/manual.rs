@@ -38,7 +38,9 @@ fn each_guide_starts_with_an_example_that_prints_what_it_shows() {
         .collect();
     assert!(pages.len() >= 10, "{pages:?}");
     let can_mount = rustix::process::geteuid().is_root() && fs::File::open("/dev/fuse").is_ok();
-    pages.retain(|page| can_mount || !page.ends_with("atomic-jobs.md"));
+    pages.retain(|page| {
+        can_mount || !page.ends_with("atomic-jobs.md") && !page.ends_with("projects.md")
+    });
     pages.sort();
     pages.push("docs/reference/tasks-and-mailboxes.md".to_owned());
 

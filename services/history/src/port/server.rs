@@ -122,6 +122,8 @@ impl Server {
         loop {
             lobby.wait_for_room().await;
             match listener.accept().await {
+                // Its task may be confined to a branch.
+                Ok((_, peer)) if peer.ip().to_canonical() == socket_owner::SANDBOX_SOURCE => {}
                 Ok((tcp, peer)) => {
                     tokio::spawn(self.clone().serve(tcp, peer.ip(), lobby.enter()));
                 }

@@ -51,7 +51,10 @@ pub struct Target {
 
 /// The first of [`VARIABLES`] that is set, and its value.
 fn first_variable() -> Option<(&'static str, String)> {
-    VARIABLES.into_iter().find_map(|variable| {
+    // A task without a login has its URL only for other programs. A local cluster's name tells more.
+    let has_no_login = std::env::var_os("DBOS_TASK_USER").is_some_and(|user| user.is_empty());
+    let mut variables = VARIABLES.into_iter().skip(has_no_login.into());
+    variables.find_map(|variable| {
         let value = std::env::var_os(variable).filter(|value| !value.is_empty())?;
         // A value that is not UTF-8 must fail, and not leave the choice to the next variable.
         Some((variable, value.to_string_lossy().into_owned()))

@@ -37,7 +37,7 @@ use tokio::time::timeout;
 
 pub use dbos_cluster::cgroups::CGROUP_VARIABLE;
 use sponsor::sponsor_tasks;
-use task_login::TaskLogins;
+use task_login::{TaskLogins, for_drivers};
 
 /// How long a worker that is told to stop at once tries to return its work.
 const FAREWELL: Duration = Duration::from_secs(2);
@@ -298,9 +298,13 @@ fn delegation(options: &Options) -> Result<Option<Delegation>> {
 fn location(target: &Target) -> Result<Option<ClusterLocation>> {
     if let Some(spec) = target.cluster()? {
         let urls: Vec<String> = spec.ids().into_iter().map(|node| spec.url(node)).collect();
+        // No variable of a task names the administrator's certificate.
+        let mut first = dbos_client::Parameters::parse(&spec.first_url())?;
+        first.retain(|key, _| !["sslcert", "sslkey"].contains(&key));
         return Ok(Some(ClusterLocation {
             data_home: dbos_cluster::data_home()?.to_str().map(Into::into),
             urls: urls.join(","),
+            task_url: for_drivers(&first.to_string()),
         }));
     }
     let servers = dbos_client::Target::parse(&target.urls()?.join(","))?;
@@ -308,6 +312,11 @@ fn location(target: &Target) -> Result<Option<ClusterLocation>> {
     let logs_in = servers.logins().iter().any(Login::has_credentials);
     Ok((!logs_in).then_some(ClusterLocation {
         data_home: None,
+        task_url: servers
+            .urls()
+            .first()
+            .map(|url| for_drivers(url))
+            .unwrap_or_default(),
         urls,
     }))
 }

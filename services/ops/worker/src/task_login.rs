@@ -70,11 +70,11 @@ impl TaskLogins {
         let database = target.get_dbname().or(target.get_user()).unwrap_or("dbos");
         let (user, database) = (url_encode(user), url_encode(database));
         let url = format!("postgresql://{user}@{address}/{database}");
-        match self.tls_parameters(PublicRoots::path).as_slice() {
+        for_drivers(&match self.tls_parameters(PublicRoots::path).as_slice() {
             [] => url,
             // The submitter's PGSSLCERT is in the task's environment, and names another role.
             parameters => format!("{url}?{}&sslcert=", parameters.join("&")),
-        }
+        })
     }
 
     /// How a replica connects. `login` is `None` for a job without an owner.
@@ -127,6 +127,19 @@ impl TaskLogins {
     fn port(&self) -> u16 {
         self.target.get_ports().first().copied().unwrap_or(5432)
     }
+}
+
+/// The same URL as libpq, SQLAlchemy, pgx and pgjdbc all read it: with the long scheme, and with the
+/// user among its parameters. `url` has no password.
+pub fn for_drivers(url: &str) -> String {
+    let Some((user, rest)) = url
+        .split_once("://")
+        .and_then(|(_, rest)| rest.split_once('@'))
+    else {
+        return url.to_owned();
+    };
+    let separator = if rest.contains('?') { '&' } else { '?' };
+    format!("postgresql://{rest}{separator}user={user}")
 }
 
 fn path_parameter(key: &str, path: &Path) -> String {

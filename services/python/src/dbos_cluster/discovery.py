@@ -31,9 +31,10 @@ def refuse_removed_variable() -> None:
 
 def default_conninfo() -> str:
     """The cluster of the first variable that is set, or else the local cluster `default`."""
-    if url := os.environ.get(LOGIN_VARIABLE):
+    # A task without a login has its URL only for other programs.
+    if (url := os.environ.get(LOGIN_VARIABLE)) and os.environ.get("DBOS_TASK_USER") != "":
         return make_conninfo(url, password=os.environ.get("DBOS_TASK_PASSWORD"))
-    value = next(filter(None, map(os.environ.get, VARIABLES)), "default")
+    value = next(filter(None, map(os.environ.get, VARIABLES[1:])), "default")
     return joined(value) if "://" in value or "=" in value else local_conninfo(value)
 
 

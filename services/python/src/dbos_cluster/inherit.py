@@ -6,6 +6,8 @@ import warnings
 from pathlib import Path
 from typing import Any
 
+MOUNTS = "DBOS_TASK_MOUNTS"
+MOUNT_TABLE = Path("/proc/self/mountinfo")
 # Prefixes of the variables that a worker sets.
 WORKER_VARIABLES = (
     "DBOS_BRANCH",
@@ -90,6 +92,16 @@ def defaults() -> dict[str, Any]:
     if status.exists() and (mask := re.search(rb"Umask:\s*(\d+)", status.read_bytes())):
         spec["umask"] = int(mask[1], 8)
     return spec
+
+
+def mounts(announcement: str | None) -> dict[str, str]:
+    """The entry of `env` that tells a sandbox where this process has the files mounted."""
+    table = os.environ.get(MOUNTS)
+    if table is None and announcement and MOUNT_TABLE.exists():
+        kind = f" - fuse.dbfs.{announcement.split()[2]}."
+        lines = MOUNT_TABLE.read_text(errors="replace").split("\n")
+        table = "\n".join(line for line in lines if kind in line)
+    return {MOUNTS: table} if table else {}
 
 
 def environment() -> dict[str, str]:

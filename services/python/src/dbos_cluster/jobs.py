@@ -141,6 +141,8 @@ class Jobs:
         defaults = inherit.defaults()
         defaults["environment"] = omit_password(self.session, defaults["environment"])
         spec = defaults | _with_named_directory(spec) | {"command": command}
+        if mounts := inherit.mounts(self.session.connection.info.parameter_status("dbos.cluster")):
+            spec["env"] = {**mounts, **(spec.get("env") or {})}
         if spec.get("tasks"):
             spec["tasks"] = [_with_named_directory(task) for task in spec["tasks"]]
         spec = {key: value for key, value in spec.items() if value is not None}

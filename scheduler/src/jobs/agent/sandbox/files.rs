@@ -21,11 +21,11 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::socket::{self, Identity, Relay};
 use super::system::SystemCopy;
-use crate::runner::{self, Account, Host, SOCKET_NAME};
+use crate::runner::{self, Account, Host, SOCKET_NAME, TASK_USER};
 
 /// A mount stays for so many polls after its last task, for the job's next one.
 const IDLE_POLLS: u32 = 10;
@@ -56,6 +56,8 @@ pub struct Mount {
     /// The limit of a task without `--memory`: half of the machine's.
     pub default_memory: u64,
     system: tokio::sync::Mutex<Option<(Instant, Arc<SystemCopy>)>>,
+    /// Asks the server's keeper to stop it at once. The keeper holds the receiver until then.
+    stop: watch::Sender<()>,
 }
 
 impl Mount {
@@ -72,6 +74,7 @@ impl Mount {
             program: host.program().and_then(|path| path.canonicalize().ok()),
             default_memory: dbos_operation::machine::memory() / 2,
             system: tokio::sync::Mutex::default(),
+            stop: watch::Sender::new(()),
         }
     }
 
@@ -130,10 +133,33 @@ impl Sandboxes {
             let server = Server::start(identity, account, false).await;
             let mount = Mount::new(&*identity.host, server.as_ref());
             let own = Arc::downgrade(&slot);
-            tokio::spawn(self.clone().stop_when_idle(key, own, server.ok()));
+            let stop = mount.stop.subscribe();
+            tokio::spawn(self.clone().stop_when_idle(key, own, server.ok(), stop));
             Arc::new(mount)
         };
         slot.get_or_init(start).await.clone()
+    }
+
+    /// Stops the mount now, unless another task uses it.
+    pub(super) async fn release(&self, mount: Arc<Mount>) {
+        let stop = {
+            let mut jobs = self.jobs();
+            let stop = mount.stop.clone();
+            let address = Arc::as_ptr(&mount);
+            drop(mount);
+            let is_unused = |slot: &Slot| {
+                let is_it = |held: &Arc<Mount>| {
+                    Arc::as_ptr(held) == address && Arc::strong_count(held) == 1
+                };
+                Arc::strong_count(slot) == 1 && slot.get().is_some_and(is_it)
+            };
+            if jobs.extract_if(|_, slot| is_unused(slot)).count() == 0 {
+                return;
+            }
+            stop
+        };
+        stop.send_replace(());
+        stop.closed().await;
     }
 
     /// The job's slot. One whose mount has ended is replaced.
@@ -152,6 +178,7 @@ impl Sandboxes {
         key: Key,
         own: Weak<OnceCell<Arc<Mount>>>,
         mut server: Option<Server>,
+        mut stop: watch::Receiver<()>,
     ) {
         let is_own = |slot: &&Slot| Arc::as_ptr(slot) == own.as_ptr();
         let is_used = |slot: &Slot| {
@@ -160,7 +187,9 @@ impl Sandboxes {
         };
         let mut idle_polls = 0;
         while idle_polls < IDLE_POLLS {
-            sleep(POLL).await;
+            if timeout(POLL, stop.changed()).await.is_ok() {
+                break;
+            }
             let runs = server.as_mut().is_some_and(Server::is_running);
             let mut jobs = self.jobs();
             let slot = jobs.get(&key).filter(is_own);
@@ -196,8 +225,8 @@ impl Endpoint {
             url_encode(identity.host.database()),
         );
         Ok(Self {
-            url: format!("postgresql://{}@{host}/{database}", super::USER),
-            relay: Relay::open(identity, sockets.join(SOCKET_NAME), false)?,
+            url: format!("postgresql://{TASK_USER}@{host}/{database}"),
+            relay: Relay::open(identity, sockets.join(SOCKET_NAME), None)?,
             home,
         })
     }

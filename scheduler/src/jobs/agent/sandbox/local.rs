@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, copy, sink};
 use tokio::sync::watch;
 
 use super::{Access, Files, Identity};
-use crate::jobs::spec::{Environment, JobSpec};
+use crate::jobs::spec::{Environment, JobSpec, MOUNTS};
 use crate::runner::{Cause, Deadline, Ended, Output, Runners, Sandbox, Start};
 
 /// The runner kills its command when this process ends, so it needs no lease.
@@ -19,7 +19,7 @@ const NO_DEADLINE: Duration = Duration::from_secs(100 * 365 * 86_400);
 /// One command, which may run many times.
 pub struct LocalSandbox {
     pub runners: Runners,
-    /// Only its command, script, directory, environment and grants count.
+    /// Only its command, script, directory, environment, mounts and grants count.
     pub spec: JobSpec,
 }
 
@@ -35,11 +35,16 @@ impl LocalSandbox {
     pub async fn run(
         &self,
         branch: &str,
-        variables: BTreeMap<String, String>,
+        mut variables: BTreeMap<String, String>,
         input: &[u8],
         capture: Option<u64>,
     ) -> io::Result<Finished> {
         let task = self.spec.task.clone();
+        variables.extend(
+            task.env
+                .get(MOUNTS)
+                .map(|table| (MOUNTS.into(), table.clone())),
+        );
         let mut start = Start {
             command: task.command,
             script: task.script,

@@ -8,19 +8,21 @@ pub mod local;
 mod socket;
 mod spares;
 mod system;
+mod variables;
 
-use std::collections::BTreeMap;
 use std::io::{self, Error};
 use std::sync::Arc;
 
-use dbos_client::url_encode;
+use dbos_client::{MountLabel, url_encode};
 
 use super::ReplicaDefaults;
 use super::health::Check;
 use super::order::{Launch, Order};
 use super::owner::Owner;
-use crate::jobs::spec::{NAMED_DIRECTORY, SCRATCH_DIRECTORY, Steps};
-use crate::runner::{Account, FILES, Grants, PROGRAMS, RUNTIME, Runners, Sandbox, Service, Start};
+use crate::jobs::spec::{MOUNTS, NAMED_DIRECTORY, SCRATCH_DIRECTORY, Steps};
+use crate::runner::{
+    Account, FileMounts, Grants, RUNTIME, Runners, Sandbox, Service, Start, TASK_USER,
+};
 pub use files::{Endpoint, Sandboxes};
 use files::{Mount, Server};
 pub use socket::Identity;
@@ -28,22 +30,6 @@ use socket::Relay;
 pub use spares::Spares;
 use spares::Tenant;
 use system::SystemCopy;
-
-/// The relay ignores the user that a client names.
-const USER: &str = "task";
-/// The submitter's variables with these prefixes name a server, credentials or local directories.
-const DROPPED: [&str; 9] = [
-    "PGHOST",
-    "PGPASS",
-    "PGSERVICE",
-    "PGSSL",
-    "PGCHANNELBINDING",
-    "PGREQUIRE",
-    "PGGSS",
-    "XDG_",
-    "DBOS_FILES",
-];
-const SYSTEM_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
 /// Where an attempt's mount comes from.
 #[derive(Clone, Copy)]
@@ -95,7 +81,13 @@ pub fn wanted(
     let is_interactive = launch.controls.steps == Some(Steps::Client);
     // The sandbox forwards the port at which a client reaches its only member.
     let needs_network = |peers: &String| !is_interactive || peers.contains(',');
-    if order.peers.as_ref().is_some_and(needs_network) && !grants.allow_network {
+    let needs_network = order.peers.as_ref().is_some_and(needs_network);
+    let is_in_branch = launch.atomic || launch.branch.is_some();
+    if needs_network && is_in_branch {
+        return Err(Error::other(
+            "a gang cannot run in a branch, because its members need the worker's network, which leads to the trunk",
+        ));
+    } else if needs_network && !grants.allow_network {
         return Err(Error::other(
             "the members of a sandboxed gang need --allow-network to reach each other; for a job of several Slurm nodes, the rule must allow it",
         ));
@@ -109,6 +101,8 @@ pub fn wanted(
         needs_directory: launch.env.contains_key(NAMED_DIRECTORY) || is_slurm && !is_interactive,
         works_in_scratch: launch.env.contains_key(SCRATCH_DIRECTORY),
         is_trusted,
+        is_in_branch,
+        has_terminals: is_interactive,
         aliases: launch
             .controls
             .slurm
@@ -131,7 +125,7 @@ pub fn relayed(defaults: ReplicaDefaults) -> ReplicaDefaults {
             let parameters = dbos_client::Parameters::parse(url).ok();
             let database = parameters.as_ref().and_then(|all| all.get("dbname"));
             *url = format!(
-                "postgresql://{USER}@localhost/{}?host={RUNTIME}",
+                "postgresql://{TASK_USER}@localhost/{}?host={RUNTIME}",
                 url_encode(database.unwrap_or_default().as_encoded_bytes())
             );
         }
@@ -156,8 +150,20 @@ impl Identity {
         Ok(Self {
             host,
             login: None,
+            owner: None,
             job: None,
             branch: None,
+        })
+    }
+
+    /// What a mount with this identity shows.
+    fn label(&self) -> Option<MountLabel> {
+        Some(MountLabel {
+            cluster: self.host.fingerprint()?.into(),
+            database: self.host.database().into(),
+            user: self.owner.as_deref().unwrap_or(self.host.user()).into(),
+            branch: self.branch.clone().unwrap_or_default(),
+            directory: "/".into(),
         })
     }
 }
@@ -199,12 +205,22 @@ impl Access {
                 (mount, Some(server))
             }
         };
-        let relay = Relay::open(identity, socket::new_path()?, true)?;
+        let relay = Relay::open(identity, socket::new_path()?, Some(sandbox.grants.clone()))?;
         sandbox.is_in_branch = identity.branch.is_some();
         sandbox.socket = relay.path().into();
         sandbox.secrets.clone_from(&files.secrets);
         sandbox.program.clone_from(&files.program);
         sandbox.files = files.directory().ok();
+        if let Some(label) = identity.label() {
+            let table = start
+                .variables
+                .get(MOUNTS)
+                .filter(|_| sandbox.files.is_some());
+            let mounts = FileMounts::parse(table.map_or(&[], |table| table.as_bytes()));
+            sandbox.same_paths = mounts.same_paths(&label);
+            sandbox.cluster = label.cluster;
+        }
+        sandbox.forwards = variables::forwards(&sandbox, &*identity.host);
         let mut system = None;
         if start.account.is_none() && sandbox.grants.rootfs.is_none() {
             sandbox.system = Some(system.insert(files.system().await?).view());
@@ -212,7 +228,7 @@ impl Access {
         if let Some(service) = &mut sandbox.service {
             service.check_socket = relay.check_path();
         }
-        set_variables(start, identity.host.database())?;
+        variables::set(start, &sandbox, identity.host.database())?;
         start.variables.extend(
             identity
                 .branch
@@ -240,6 +256,13 @@ impl Access {
     /// Why the job's mount has ended during the attempt, if it has.
     pub async fn failed_files(&self) -> Option<String> {
         self.files.failure().await
+    }
+
+    /// Ends the connections, and the job's mount unless another task uses it. An idle mount would free
+    /// deleted files, and so change a branch whose job has ended.
+    pub async fn leave_branch(self, mounts: &Sandboxes) {
+        drop(self.relay);
+        mounts.release(self.files).await;
     }
 
     /// Ends the connections and a mount of its own.
@@ -280,44 +303,4 @@ pub fn service(order: &Order, host: &str, check: Option<&Check>) -> Option<Servi
             _ => None,
         },
     })
-}
-
-fn set_variables(start: &mut Start, database: &str) -> io::Result<()> {
-    let mut stored: BTreeMap<String, String> =
-        serde_json::from_str(start.environment.as_deref().unwrap_or("{}"))?;
-    stored.retain(|name, _| !DROPPED.iter().any(|prefix| name.starts_with(prefix)));
-    let defaults = [
-        ("PGHOST", RUNTIME),
-        ("PGPORT", "5432"),
-        ("PGUSER", USER),
-        ("PGDATABASE", database),
-        ("TMPDIR", "/tmp"),
-    ];
-    stored.extend(defaults.map(|(name, value)| (name.into(), value.into())));
-    let path = start
-        .variables
-        .get("PATH")
-        .or(stored.get("PATH"))
-        .map_or(SYSTEM_PATH, String::as_str);
-    let url = format!(
-        "postgresql://{USER}@{}/{}",
-        url_encode(RUNTIME),
-        url_encode(database)
-    );
-    let path = format!("{path}:{PROGRAMS}");
-    let own = [
-        ("PATH", &*path),
-        ("HOME", "/tmp"),
-        ("DBOS_SANDBOX", "1"),
-        ("DBOS_TASK_URL", &url),
-        ("DBOS_TASK_USER", USER),
-        ("DBOS_TASK_PASSWORD", ""),
-        // Also without a mount. An empty variable would turn the task's paths into others.
-        ("DBOS_FILES", FILES),
-    ];
-    start
-        .variables
-        .extend(own.map(|(name, value)| (name.into(), value.into())));
-    start.environment = Some(serde_json::to_string(&stored)?);
-    Ok(())
 }

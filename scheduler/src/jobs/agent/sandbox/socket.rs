@@ -15,7 +15,7 @@ use tokio::net::UnixListener;
 use tokio::task::JoinHandle;
 
 use crate::jobs::agent::TaskLogin;
-use crate::runner::Host;
+use crate::runner::{Grants, Host, Terms};
 
 /// It is in memory, where a socket costs least and no cleaner of old files comes by.
 pub fn directory() -> PathBuf {
@@ -72,6 +72,8 @@ pub struct Identity {
     pub host: Arc<dyn Host>,
     /// None for the host's own.
     pub login: Option<TaskLogin>,
+    /// The role for which `login` acts.
+    pub owner: Option<String>,
     /// As `POOL/ID`.
     pub job: Option<String>,
     pub branch: Option<String>,
@@ -81,22 +83,23 @@ pub struct Identity {
 pub struct Relay {
     path: PathBuf,
     listener: net::UnixListener,
-    is_task: bool,
+    /// None unless the task's own programs connect here.
+    grants: Option<Grants>,
     /// None while it is paused.
     task: Option<JoinHandle<()>>,
     is_used: Arc<AtomicBool>,
 }
 
 impl Relay {
-    /// `is_task`: the task's own programs connect here. The connections of its mount and its worker do
-    /// not count towards a quota.
-    pub fn open(identity: &Identity, path: PathBuf, is_task: bool) -> io::Result<Self> {
+    /// With `grants`, the task's own programs connect here. The connections of its mount and its worker
+    /// do not count towards a quota.
+    pub fn open(identity: &Identity, path: PathBuf, grants: Option<Grants>) -> io::Result<Self> {
         let listener = net::UnixListener::bind(&path)?;
         listener.set_nonblocking(true)?;
         let mut relay = Self {
             path,
             listener,
-            is_task,
+            grants,
             task: None,
             is_used: Arc::default(),
         };
@@ -108,15 +111,23 @@ impl Relay {
 
     /// Serves the socket of a relay that is new or paused.
     pub fn serve(&mut self, identity: &Identity) -> io::Result<()> {
-        let client = if self.is_task { "task" } else { "mount" };
+        let client = if self.grants.is_some() {
+            "task"
+        } else {
+            "mount"
+        };
         let mut options = format!("-c dbos.relay={client}");
         for (name, value) in [("login_job", &identity.job), ("branch", &identity.branch)] {
             options.extend(value.iter().map(|value| format!(" -c dbos.{name}={value}")));
         }
         let listener = UnixListener::from_std(self.listener.try_clone()?)?;
-        let login = identity.login.clone();
+        let terms = Terms {
+            login: identity.login.clone(),
+            options,
+            grants: self.grants.clone().unwrap_or_default(),
+        };
         let is_used = Arc::clone(&self.is_used);
-        let serving = identity.host.relay(listener, login, options, is_used);
+        let serving = identity.host.relay(listener, terms, is_used);
         self.task = Some(tokio::spawn(serving));
         Ok(())
     }

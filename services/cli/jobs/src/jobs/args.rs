@@ -145,7 +145,7 @@ pub struct SubmitArgs {
 pub struct RunArgs {
     /// Connect the command to this standard input and output, or to this terminal. Nothing is stored
     #[arg(short = 'i', long, conflicts_with_all = ["array", "gang", "file", "input", "output", "error",
-          "stdin", "retries", "atomic", "review", "isolation", "serializable", "json"])]
+          "stdin", "retries", "atomic", "isolation", "serializable", "json"])]
     pub interactive: bool,
     #[command(flatten)]
     pub style: OutputArgs,

@@ -10,6 +10,7 @@ use scheduler::jobs::{Jobs, has_ended};
 use scheduler::steps::{Launch, Place, Step, Task};
 
 use super::job::{outcome, patiently, wait_for_end};
+use super::logs::{Printer, Reader};
 
 const ALLOCATION: &str = "SELECT * FROM sched.allocation($1, sched.proof($1), $2)";
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -25,7 +26,7 @@ pub struct Granted {
     pub key: String,
 }
 
-pub async fn run(jobs: &Jobs, mut spec: JobSpec) -> Result<()> {
+pub async fn run(jobs: &Jobs, mut spec: JobSpec, mut printer: Printer) -> Result<()> {
     (spec.gang, spec.controls.steps) = (Some(1), Some(Steps::Client));
     let launch = Launch {
         command: spec.task.command.clone(),
@@ -33,7 +34,10 @@ pub async fn run(jobs: &Jobs, mut spec: JobSpec) -> Result<()> {
         owns_job: true,
         ..Launch::default()
     };
-    let code = with_job(jobs, spec, async |Granted { peers, key, .. }| {
+    let is_sandboxed = spec.task.sandbox.is_some();
+    let mut started = None;
+    let code = with_job(jobs, spec, async |Granted { job_id, peers, key }| {
+        started = Some(job_id);
         let places = vec![Place {
             name: peers.clone(),
             address: Some(peers),
@@ -48,7 +52,13 @@ pub async fn run(jobs: &Jobs, mut spec: JobSpec) -> Result<()> {
         .run(&|_, _, _| {})
         .await?)
     });
-    match code.await? {
+    let code = code.await;
+    // The log has what the sandbox has refused, and the branch of a review.
+    if let Some(job_id) = started.filter(|_| is_sandboxed) {
+        Reader::new(job_id).drain(jobs, &mut printer).await?;
+        printer.finish()?;
+    }
+    match code? {
         0 => Ok(()),
         code => Err(Failure::with_code(
             code,

@@ -24,7 +24,12 @@ pub async fn run(args: RunArgs) -> Result<()> {
     }
     let spec = args.job.spec()?;
     if args.interactive {
-        return super::interactive::run(&connect(&args.pool).await?, spec).await;
+        return super::interactive::run(
+            &connect(&args.pool).await?,
+            spec,
+            Printer::new(args.style, false),
+        )
+        .await;
     }
     let has_warned = warn_of_input();
     let jobs = open(&args.pool).await?;

@@ -73,6 +73,7 @@ pub async fn rules(jobs: &Jobs, args: RuleArgs, json: bool) -> Result<()> {
             "allow_read",
             "allow_write",
             "allow_network",
+            "allow_host",
         ],
         json,
     )

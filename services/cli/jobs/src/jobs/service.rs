@@ -40,6 +40,7 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
             let sql = "SELECT sched.create_service($1, $2, $3, $4::text::jsonb)";
             let mut spec = options.spec(true)?;
             spec.job.tell_of_rules(jobs).await;
+            spec.job.add_mounts(jobs.client());
             spec.job.omit_password(jobs).await?;
             let spec = spec.to_json().to_string();
             execute(jobs, sql, &[&name.service, &replicas, &spec]).await?;

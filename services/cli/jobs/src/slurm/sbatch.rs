@@ -118,6 +118,7 @@ pub async fn prepare(options: &Options, script: Option<&BatchScript>) -> Result<
             .env
             .insert("SLURM_JOB_DEPENDENCY".into(), text.into());
     }
+    spec.add_mounts(jobs.client());
     spec.omit_password(&jobs).await?;
     Ok((jobs, spec))
 }

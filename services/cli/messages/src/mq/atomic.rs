@@ -79,6 +79,7 @@ impl Atomic {
             words.ok_or_else(|| Failure::usage("with --atomic, the command must be UTF-8"))?,
         );
         options.task.sandbox = Some(grants);
+        options.add_mounts(broker.client());
         let sandbox = LocalSandbox {
             runners: dbos_worker::local_runners(broker.client(), target)?,
             spec: Submission {

@@ -11,6 +11,7 @@ mod idle;
 mod liveness;
 mod output;
 mod processes;
+mod projects;
 mod quotas;
 mod resources;
 mod sandbox;

@@ -119,6 +119,15 @@ pub fn authority(spec: &ClusterSpec) -> Result<Authority> {
     load(spec, AUTHORITY)?.ok_or_else(|| Failure::new(format!("{} is missing", path.display())))
 }
 
+/// A certificate and its key, with which a server stands in for the nodes at `hosts`.
+pub fn issue_server(
+    spec: &ClusterSpec,
+    hosts: Vec<String>,
+    lifetime: std::time::Duration,
+) -> Result<String> {
+    authority(spec)?.issue_node(hosts, lifetime)
+}
+
 /// Gives the cluster an authority, unless it has one, and an administrator's certificate.
 pub fn create(spec: &ClusterSpec) -> Result<()> {
     let authority = load(spec, AUTHORITY)?.map_or_else(Authority::generate, Ok)?;

@@ -4,7 +4,12 @@
 //! in as the task's owner, and then copies bytes in both directions. It adds `dbos.login_job` and
 //! `dbos.branch`, which the task cannot change. So provenance has the true job, and the task stays in
 //! its branch.
+//!
+//! The sandbox forwards the cluster's TCP addresses to the same socket, and the granted hosts too
+//! (`proxy`). Such a connection begins with its route.
 
+mod proxy;
+mod tls;
 mod upstream;
 
 use std::collections::HashMap;
@@ -16,23 +21,25 @@ use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use dbos_client::{Client, Login};
-use dbos_cluster::Target;
 use dbos_cluster::security::ADMINISTRATOR;
+use dbos_cluster::{ClusterSpec, Target};
 use dbos_operation::{Result, Servers, program};
 use futures::future::BoxFuture;
 use pg_wire::startup::{self, Encryption, Hello, Opened};
 use scheduler::jobs::agent::TaskLogin;
-use scheduler::runner::Host;
-use tokio::io::AsyncWriteExt;
+use scheduler::runner::{Host, Route, TASK_USER, Terms};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use upstream::{Credentials, Upstream};
+use proxy::Proxy;
+use upstream::{Credentials, Stream, Upstream};
 
 /// Of one attempt. A further connection waits until another has closed.
 const CONNECTIONS_MAX: usize = 128;
+const ROUTE_BYTES_MAX: usize = 512;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -47,6 +54,7 @@ struct Shared {
     /// The login of `dbos`, if the worker belongs to a local cluster.
     administrator: Option<Login>,
     secrets: Vec<PathBuf>,
+    local: Option<ClusterSpec>,
 }
 
 impl SandboxHost {
@@ -67,13 +75,14 @@ impl SandboxHost {
             dbos_cluster::home()
                 .ok()
                 .into_iter()
-                .chain(local.map(|spec| spec.data)),
+                .chain(local.as_ref().map(|spec| spec.data.clone())),
         );
         Ok(Self(Arc::new(Shared {
             client: client.clone(),
             administrator: administrator.as_deref().map(Login::parse).transpose()?,
             logins,
             secrets,
+            local,
         })))
     }
 }
@@ -82,14 +91,14 @@ impl Host for SandboxHost {
     fn relay(
         &self,
         listener: UnixListener,
-        login: Option<TaskLogin>,
-        options: String,
+        terms: Terms,
         is_used: Arc<AtomicBool>,
     ) -> BoxFuture<'static, ()> {
         let attempt = Arc::new(Attempt {
             host: self.clone(),
-            login,
-            options,
+            login: terms.login,
+            options: terms.options,
+            proxy: Proxy::new(self.clone(), terms.grants),
             servers: Mutex::default(),
         });
         Box::pin(async move {
@@ -114,6 +123,37 @@ impl Host for SandboxHost {
         config.get_dbname().or(config.get_user()).unwrap_or("dbos")
     }
 
+    fn user(&self) -> &str {
+        self.0.logins[0].config.get_user().unwrap_or(ADMINISTRATOR)
+    }
+
+    fn fingerprint(&self) -> Option<&str> {
+        self.0.client.fingerprint()
+    }
+
+    fn addresses(&self) -> Vec<(String, u16)> {
+        let topology = self.0.client.topology();
+        let of_nodes = topology.nodes.iter().map(|node| node.address.clone());
+        let named = self
+            .0
+            .local
+            .iter()
+            .map(|spec| spec.host_and_port(spec.first_node()));
+        let mut addresses = Vec::from_iter(of_nodes.chain(named).filter_map(|address| {
+            let (host, port) = address.rsplit_once(':')?;
+            Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+        }));
+        for login in &self.0.logins {
+            if let [tokio_postgres::config::Host::Tcp(host)] = login.config.get_hosts() {
+                let port = login.config.get_ports().first().copied();
+                addresses.push((host.clone(), port.unwrap_or(5432)));
+            }
+        }
+        addresses.sort();
+        addresses.dedup();
+        addresses
+    }
+
     fn secrets(&self) -> Vec<PathBuf> {
         self.0.secrets.clone()
     }
@@ -130,6 +170,7 @@ struct Attempt {
     options: String,
     /// The server of each open connection, by its pid.
     servers: Mutex<HashMap<i32, Login>>,
+    proxy: Proxy,
 }
 
 impl Attempt {
@@ -139,7 +180,37 @@ impl Attempt {
 
     async fn serve(self: Arc<Self>, mut task: UnixStream) -> io::Result<()> {
         let mut input = BytesMut::new();
-        let hello = match startup::open(&mut task, &mut input, Encryption::Unavailable).await {
+        match read_route(&mut task, &mut input).await? {
+            Route::Proxy => self.proxy.serve_http(task).await,
+            Route::Host { host } => self.proxy.serve_host(task, &host).await,
+            route => {
+                self.serve_sql(Box::new(task), input, route == Route::Node)
+                    .await
+            }
+        }
+    }
+
+    /// With `is_node`, the client expects a node: its user counts, and so may TLS.
+    async fn serve_sql(
+        self: Arc<Self>,
+        mut task: Box<dyn Stream>,
+        mut input: BytesMut,
+        is_node: bool,
+    ) -> io::Result<()> {
+        let secure = self
+            .host
+            .0
+            .local
+            .as_ref()
+            .filter(|spec| is_node && spec.secure);
+        let encryption = secure.map_or(Encryption::Unavailable, |_| Encryption::Offered);
+        let mut opened = startup::open(&mut task, &mut input, encryption).await;
+        if let (Ok(Opened::Tls), Some(spec)) = (&opened, secure) {
+            let hosts = self.host.addresses().into_iter().map(|(host, _)| host);
+            task = Box::new(tls::acceptor(spec, hosts.collect())?.accept(task).await?);
+            opened = startup::open(&mut task, &mut input, Encryption::Established).await;
+        }
+        let hello = match opened {
             Ok(Opened::Hello(hello)) => hello,
             Ok(Opened::Cancel { pid, secret }) => {
                 let server = self
@@ -154,15 +225,16 @@ impl Attempt {
             }
             Ok(Opened::Tls | Opened::Gone) => return Ok(()),
             Err(_) => {
-                return task
-                    .write_all(&refusal(
-                        sqlstate::PROTOCOL_VIOLATION,
-                        "invalid startup message",
-                    ))
-                    .await;
+                return refuse(
+                    task,
+                    sqlstate::PROTOCOL_VIOLATION,
+                    "invalid startup message",
+                )
+                .await;
             }
         };
-        let (server, mut upstream) = match self.log_in(&hello).await {
+        let role = Some(&*hello.user).filter(|user| is_node && *user != TASK_USER);
+        let (server, mut upstream) = match self.log_in(&hello, role).await {
             Ok(connected) => connected,
             Err(error) => {
                 let is_final = error.kind() == io::ErrorKind::PermissionDenied;
@@ -171,15 +243,12 @@ impl Attempt {
                 } else {
                     sqlstate::CANNOT_CONNECT_NOW
                 };
-                return task
-                    .write_all(&refusal(
-                        code,
-                        &format!("the worker cannot log in for the task: {error}"),
-                    ))
-                    .await;
+                let message = format!("the worker cannot log in for the task: {error}");
+                return refuse(task, code, &message).await;
             }
         };
         task.write_all(&upstream.greeting).await?;
+        task.flush().await?;
         upstream.stream.write_all(&input).await?;
         self.servers().insert(upstream.pid, server.clone());
         // The end of the attempt drops this future, and with it the receiver.
@@ -218,9 +287,18 @@ impl Attempt {
         }
     }
 
-    /// Tries the worker's own servers, and then the other nodes.
-    async fn log_in(&self, hello: &Hello) -> io::Result<(Login, Upstream)> {
-        let (shared, credentials) = (&self.host.0, self.credentials()?);
+    /// Tries the worker's own servers, and then the other nodes. The server refuses a `role` that the
+    /// task may not assume.
+    async fn log_in(&self, hello: &Hello, mut role: Option<&str>) -> io::Result<(Login, Upstream)> {
+        let shared = &self.host.0;
+        let mut credentials = self.credentials()?;
+        // A cluster without logins also admits users that are no role.
+        if credentials.user == ADMINISTRATOR
+            && !shared.logins[0].has_credentials()
+            && let Some(user) = role.take()
+        {
+            credentials.user = user.into();
+        }
         let topology = shared.client.topology();
         let nodes = topology
             .nodes
@@ -233,7 +311,7 @@ impl Attempt {
         let servers = Vec::from_iter(shared.logins.iter().cloned().chain(nodes));
         let database = hello.database.as_deref().unwrap_or(self.host.database());
         let (options, mut last) = (
-            options(hello, &self.options),
+            options(hello, &self.options, role),
             Error::other("it knows no server"),
         );
         for server in servers {
@@ -254,10 +332,23 @@ impl Attempt {
     }
 }
 
+/// A startup message has no route. Its first byte is then left in `input`.
+async fn read_route(task: &mut UnixStream, input: &mut BytesMut) -> io::Result<Route> {
+    input.put_u8(task.read_u8().await?);
+    if input[0] != b'{' {
+        return Ok(Route::Task);
+    }
+    while !input.ends_with(b"\n") && input.len() < ROUTE_BYTES_MAX {
+        input.put_u8(task.read_u8().await?);
+    }
+    Ok(serde_json::from_slice(&input.split())?)
+}
+
 /// The relay's `own` and then all settings of the client, as the startup parameter `options`.
-fn options(hello: &Hello, own: &str) -> String {
+fn options(hello: &Hello, own: &str, role: Option<&str>) -> String {
     let mut options = own.to_owned();
-    for (name, value) in hello.options.iter().chain(&hello.parameters) {
+    let role = role.map(|role| ("role".to_owned(), role.to_owned()));
+    for (name, value) in role.iter().chain(&hello.options).chain(&hello.parameters) {
         options += " -c ";
         for letter in format!("{name}={value}").chars() {
             options.extend((letter == '\\' || letter.is_whitespace()).then_some('\\'));
@@ -267,11 +358,12 @@ fn options(hello: &Hello, own: &str) -> String {
     options
 }
 
-/// A fatal ErrorResponse.
-fn refusal(sqlstate: &str, message: &str) -> Vec<u8> {
+/// Sends a fatal ErrorResponse.
+async fn refuse(mut task: Box<dyn Stream>, sqlstate: &str, message: &str) -> io::Result<()> {
     let body = format!("SFATAL\0VFATAL\0C{sqlstate}\0M{message}\0\0");
     let mut out = vec![b'E'];
     out.put_u32(body.len() as u32 + 4);
     out.put_slice(body.as_bytes());
-    out
+    task.write_all(&out).await?;
+    task.shutdown().await
 }

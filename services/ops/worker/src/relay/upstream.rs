@@ -25,7 +25,7 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 pub struct Credentials {
-    user: String,
+    pub user: String,
     password: Vec<u8>,
     tls: TlsConnector,
 }
