@@ -72,10 +72,10 @@ fn a_branch_from_before_an_upgrade_is_mounted_after_its_rebase() {
     system.sql("DROP FUNCTION fs.set_buffered_attributes");
     system.cluster.dbos(&["branch", "create", "old"]).unwrap();
     system.run(&["mkdir", "--branch=old", "/kept"]);
-    system.run(&["install"]);
     let point = MountPoint::new();
     let refusal = system.refuse(&["mount", "--branch=old", text(&point.path())]);
     assert!(refusal.contains("`dbos branch rebase old`"), "{refusal}");
+    system.run(&["install"]);
     system.cluster.dbos(&["branch", "rebase", "old"]).unwrap();
     assert!(system.mount_with(&["--branch=old"]).join("kept").is_dir());
 }
