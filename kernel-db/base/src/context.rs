@@ -16,6 +16,8 @@ const LOCAL_CHANGE_SEVERITY: &str = "SET LOCAL";
 
 /// A setting that only the startup message can give. It takes the place of `dbos.job`.
 pub const LOGIN_JOB: &str = "dbos.login_job";
+/// A startup option that keeps a connection within its database. Its value names a role, or is empty.
+pub const CONFINED: &str = "dbos.confined";
 
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Context {

@@ -257,6 +257,8 @@ pub struct Login {
     pub identity: BTreeMap<String, String>,
     /// The startup option `dbos.relay`: `task` or `mount`, if a worker connects for a sandbox.
     pub relay: Option<String>,
+    /// The first value of the startup option `dbos.confined`.
+    pub confinement: Option<String>,
     /// Every value of the startup option `dbos.branch`. A relay adds its own to its client's.
     pub branches: Vec<String>,
 }

@@ -21,6 +21,7 @@ pub type Opened = wire::Opened<Hello>;
 #[derive(Default)]
 pub struct Hello {
     pub relay: Option<String>,
+    pub confinement: Option<String>,
     pub branches: Vec<String>,
     pub user: String,
     pub database: String,
@@ -52,6 +53,7 @@ impl Hello {
             client: client.to_owned(),
             method: self.method,
             relay: self.relay.clone(),
+            confinement: self.confinement.clone(),
             branches: self.branches.clone(),
             identity: identity
                 .map(|(name, value)| (name.clone(), value.clone()))
@@ -95,6 +97,9 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
         }
         // The first value stays, so a relay can put its own before those of its client.
         "dbos.relay" => drop(hello.relay.get_or_insert_with(|| value.into())),
+        kernel_base::context::CONFINED => {
+            hello.confinement.get_or_insert_with(|| value.into());
+        }
         kernel_base::context::LOGIN_JOB => hello.settings.inherit(name.into(), value.into()),
         name => {
             if let Err(error) = hello.settings.start(name, value) {

@@ -27,7 +27,7 @@ SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_
 SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
                                  'stored_inputs', 'rerun_tasks', 'control', 'allocation',
                                  'gate_submit', 'gate_cancel', 'gate_retry', 'gate_service',
-                                 'gate_schedule', 'has_reads']);
+                                 'gate_schedule', 'has_reads', 'store_outputs', 'written_entries']);
 
 -- Opens these procedures to all roles, and closes the others. Once the rules are installed, a
 -- procedure that an administrator has closed stays closed. So does one that an earlier version has
@@ -41,7 +41,7 @@ DECLARE
         'pause_schedule', 'remove_schedule', 'cron_next', 'policies', 'tick', 'service_versions',
         'service_replicas', 'stale', 'rerun', 'commit_attempt', 'record_inputs', 'hold', 'release',
         'modify', 'cancel_tasks', 'requeue', 'signal', 'autoscale_service', 'search_jobs',
-        'search_output', 'gets_login'];
+        'search_output', 'gets_login', 'pipeline', 'rerun_jobs'];
     -- What the procedures above, and the policies, call with the user's privileges.
     helpers text[] := ARRAY[
         'prove_caller', 'gate_submit', 'gate_cancel', 'gate_retry', 'gate_share', 'gate_service',
@@ -49,10 +49,11 @@ DECLARE
         'misfit', 'slots', 'add_resources', 'ahead', 'why_queued', 'replicas', 'cron_fields',
         'cron_values', 'cron_moments', 'rollback_target', 'role_id', 'same_role', 'owner_of',
         'quota_slots', 'quota_hint', 'proof', 'record_success', 'store_table_inputs',
-        'store_file_inputs', 'stored_inputs', 'rerun_tasks', 'fingerprint', 'file_inputs',
+        'store_file_inputs', 'stored_inputs', 'rerun_tasks', 'listings', 'file_inputs',
         'control', 'allocation', 'search_bytes', 'search_stream', 'fold_case', 'output_terms',
         'why_over_quota', 'quota_key', 'present_name', 'require_readable', 'heard_at', 'lease_end',
-        'entry_fingerprint', 'has_reads', 'owns'];
+        'entry_fingerprint', 'has_reads', 'owns', 'store_outputs', 'file_outputs', 'written_entries',
+        'is_bytecode', 'content_digest', 'relatives', 'differences'];
     is_first bool := NOT EXISTS (SELECT FROM pg_proc WHERE oid = 'sched.sync'::regproc
                                  AND strpos(proacl::text, 'dbos_worker=') > 0);
     opened text;

@@ -47,7 +47,7 @@ $$;
 CREATE OR REPLACE FUNCTION sched.set_role_sandbox(in_role text, in_grants jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    checked jsonb := sched.check_grants(in_grants);
+    checked jsonb := sched.check_rule(in_grants);
 BEGIN
     DELETE FROM sched.sandbox_role s WHERE s.role_name = in_role;
     IF checked IS NOT NULL THEN

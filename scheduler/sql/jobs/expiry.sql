@@ -97,6 +97,16 @@ BEGIN
     IF FOUND THEN
         RETURN true;
     END IF;
+    FOR old IN SELECT w.table_oid, w.name, w.user_name, w.task_index, w.attempt FROM sched.written w
+               WHERE w.pool = in_pool AND w.job_id = in_job_id LIMIT 500
+    LOOP
+        DELETE FROM sched.written w WHERE w.pool = in_pool AND w.job_id = in_job_id
+            AND w.table_oid = old.table_oid AND w.name = old.name AND w.user_name = old.user_name
+            AND w.task_index = old.task_index AND w.attempt = old.attempt;
+    END LOOP;
+    IF FOUND THEN
+        RETURN true;
+    END IF;
     SELECT max(x.task_index) INTO last FROM (
         SELECT t.task_index FROM sched.task t WHERE t.pool = in_pool AND t.job_id = in_job_id
         ORDER BY t.task_index LIMIT 500) x;
@@ -123,6 +133,7 @@ BEGIN
     DELETE FROM sched.launch l WHERE l.pool = in_pool AND l.job_id = in_job_id;
     DELETE FROM sched.environment v WHERE v.pool = in_pool AND v.job_id = in_job_id;
     DELETE FROM sched.dependency d WHERE d.pool = in_pool AND d.job_id = in_job_id;
+    DELETE FROM sched.follower f WHERE f.pool = in_pool AND f.job_id = in_job_id;
     DELETE FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id;
     RETURN false;
 END

@@ -1,33 +1,57 @@
--- The inputs of atomic tasks, and which of them have changed.
+-- The inputs and outputs of atomic tasks. stale.sql compares them with the present.
 --
 -- The worker records them inside the attempt's branch, so they commit with the merge. An input has
 -- the fingerprint of the attempt's end, so the task's own writes do not make it stale. Paths are
 -- resolved with the caller's rights. The procedures with in_proof need an administrator's.
 
-CREATE OR REPLACE FUNCTION sched.entry_fingerprint(in_kind int4, in_inode int8, in_version int8, in_size int8)
-RETURNS text LANGUAGE sql IMMUTABLE AS $$
-    SELECT CASE WHEN in_kind = 0 THEN 'directory' ELSE in_inode::text || ' ' || in_version::text || ' ' || in_size::text END
+-- Stores the writes to users' tables, and in_folders, which is a list of [user, path, entries]. Returns
+-- the fingerprints with a digest that the job's first task has stored, because tasks often share inputs.
+CREATE OR REPLACE FUNCTION sched.store_outputs(
+    in_pool int4, in_proof uuid, in_job_id int8, in_task_index int8, in_attempt int4, in_folders jsonb)
+RETURNS text[] LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := clock_timestamp();
+BEGIN
+    PERFORM sched.authorize(in_pool, in_proof, in_job_id);
+    PERFORM sched.require(current_setting('dbos.branch') <> '', 'outputs are recorded in a branch');
+    INSERT INTO sched.written (pool, job_id, table_oid, name, user_name, task_index, attempt, written_at,
+                               entries, writes, has_deleted)
+    SELECT in_pool, in_job_id, w.table_oid::int8, w.table_name, '', in_task_index, in_attempt, at_time,
+           NULL, w.writes, w.has_deleted
+    FROM dbos_branch_writes(current_setting('dbos.branch')) w
+    UNION ALL
+    SELECT in_pool, in_job_id, 0, e ->> 1, e ->> 0, in_task_index, in_attempt, at_time, e -> 2, NULL, NULL
+    FROM jsonb_array_elements(in_folders) e
+    ON CONFLICT DO NOTHING;
+    RETURN ARRAY(
+        SELECT i.fingerprint FROM sched.input i
+        WHERE i.pool = in_pool AND i.job_id = in_job_id AND i.kind = 'file' AND strpos(i.fingerprint, ':') > 0
+          AND i.task_index = (SELECT x.task_index FROM sched.input x
+                              WHERE x.pool = in_pool AND x.job_id = in_job_id ORDER BY x.task_index LIMIT 1));
+EXCEPTION WHEN feature_not_supported THEN
+    RETURN NULL;  -- During an upgrade, branches may write sched.written a moment after it exists.
+END
 $$;
 
--- NULL if the path does not exist. Of a 'directory' the names count, and of a 'listing' also what
--- they stand for.
-CREATE OR REPLACE FUNCTION sched.fingerprint(in_kind text, in_user text, in_path text)
-RETURNS text LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    tree   int8 := (SELECT u.home FROM public.fs_user u WHERE u.user_name = in_user);
-    folder text := fs.parent_path(in_path);
-    entry  text := split_part(in_path, '/', -1);
-    result text;
+-- The last argument of sched.store_outputs, with the first 10000 entries that the branch has changed.
+CREATE OR REPLACE FUNCTION sched.file_outputs() RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    SELECT sched.entry_fingerprint(d.kind, d.file_id, d.version, d.size) INTO result FROM public.directory d
-    WHERE d.home = tree AND d.user_name = in_user AND d.parent = folder AND d.name = entry;
-    IF in_kind <> 'file' AND (result = 'directory' OR in_path = '/') THEN
-        SELECT coalesce(sum(hashtextextended(CASE in_kind WHEN 'directory' THEN d.name
-            ELSE d.name || '/' || sched.entry_fingerprint(d.kind, d.file_id, d.version, d.size) END, 0)), 0)
-        INTO result FROM public.directory d
-        WHERE d.home = tree AND d.user_name = in_user AND d.parent = in_path;
-    END IF;
-    RETURN result;
+    RETURN (
+        WITH changed AS (
+            SELECT k ->> 'user_name' AS owner, k ->> 'parent' AS folder, k ->> 'name' AS entry,
+                   sched.entry_fingerprint((o ->> 'kind')::int4, (o ->> 'file_id')::int8,
+                                           (o ->> 'version')::int8, (o ->> 'size')::int8) AS old,
+                   sched.entry_fingerprint((n ->> 'kind')::int4, (n ->> 'file_id')::int8,
+                                           (n ->> 'version')::int8, (n ->> 'size')::int8) AS new
+            FROM (SELECT x.old_row AS o, x.new_row AS n, coalesce(x.old_row, x.new_row) AS k
+                  FROM dbos_branch.rows_of(current_setting('dbos.branch'), 'public.directory') x) d
+        ), counted AS (
+            SELECT * FROM changed c WHERE c.old IS DISTINCT FROM c.new AND starts_with(c.folder, '/')
+                AND NOT sched.is_bytecode(c.folder || '/' || c.entry) LIMIT 10000
+        )
+        SELECT jsonb_agg(f.output) FROM (
+            SELECT jsonb_build_array(c.owner, c.folder, jsonb_object_agg(c.entry, jsonb_build_array(c.old, c.new)))
+            FROM counted c GROUP BY c.owner, c.folder) AS f (output));
 END
 $$;
 
@@ -78,14 +102,16 @@ BEGIN
 END
 $$;
 
--- False if the branch of one of the job's attempts is known to have read nothing.
+-- False if the branch of one of the job's attempts is known to have read nothing, and has written no
+-- user's table.
 CREATE OR REPLACE FUNCTION sched.has_reads(in_pool int4, in_proof uuid, in_job_id int8, in_branch text)
 RETURNS bool LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM sched.authorize(in_pool, in_proof, in_job_id);
     PERFORM sched.require(starts_with(in_branch, concat('job-', in_pool, '-', in_job_id, '-')),
                           'the branch belongs to another job');
-    RETURN EXISTS (SELECT 1 FROM dbos_branch_reads(in_branch));
+    RETURN EXISTS (SELECT 1 FROM dbos_branch_reads(in_branch))
+        OR EXISTS (SELECT 1 FROM dbos_branch_writes(in_branch));
 EXCEPTION WHEN SQLSTATE '55000' THEN
     RETURN true;
 END
@@ -106,8 +132,13 @@ $$;
 
 -- The argument of sched.store_file_inputs. A file that the task has created is no input, and one
 -- that it has changed is an input only if it has read it.
-CREATE OR REPLACE FUNCTION sched.file_inputs(in_mount jsonb, in_homes int8[], in_inodes int8[], in_entries jsonb)
-RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+--
+-- The fingerprint of a file that was read ends with a colon and a digest. in_known has such fingerprints.
+-- The task computes others for its smallest files, up to 256 MiB, where a file counts as at least 64 KiB.
+CREATE OR REPLACE FUNCTION sched.file_inputs(
+    in_pool int4, in_job_id int8, in_mount jsonb, in_homes int8[], in_inodes int8[], in_entries jsonb,
+    in_known text[])
+RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
     mount_user text := in_mount ->> 'user';  -- Finding it takes a pass over all paths.
 BEGIN
@@ -135,17 +166,38 @@ BEGIN
         ), input AS (
             SELECT u.owner, u.path, fs.parent_path(u.path) AS folder, split_part(u.path, '/', -1) AS entry,
                    CASE WHEN bool_or(u.how = 'listing') THEN 'listing'
-                        WHEN bool_or(u.how = 'list') THEN 'directory' ELSE 'file' END AS kind
+                        WHEN bool_or(u.how = 'list') THEN 'directory' ELSE 'file' END AS kind,
+                   bool_or(u.how IN ('read', 'blocks')) AS is_read
             FROM used u LEFT JOIN changed c ON c.owner = u.owner AND c.path = u.path
-            WHERE starts_with(u.path, '/') GROUP BY u.owner, u.path
+            WHERE starts_with(u.path, '/') AND NOT sched.is_bytecode(u.path) GROUP BY u.owner, u.path
             HAVING bool_and(c.path IS NULL OR c.old_inode IS NOT NULL AND u.how <> 'lookup')
+        ), present AS (
+            SELECT i.owner, i.path, i.kind, i.is_read, d.home, d.kind AS layout, d.file_id, d.size, d.block_size,
+                   CASE i.path WHEN '/' THEN 'directory'
+                       ELSE sched.entry_fingerprint(d.kind, d.file_id, d.version, d.size) END AS fingerprint
+            FROM input i LEFT JOIN public.fs_user u ON u.user_name = i.owner
+            LEFT JOIN public.directory d
+                ON d.home = u.home AND d.user_name = i.owner AND d.parent = i.folder AND d.name = i.entry
+        ), weighed AS (
+            SELECT n.*, k.known, k.known IS NULL AND n.is_read AND n.layout <> 0 AND n.block_size >= 4096 AS lacks_digest
+            FROM present n
+            LEFT JOIN (SELECT split_part(f, ':', 1) AS entry, min(f) AS known FROM unnest(in_known) f GROUP BY 1) k
+                ON k.entry = n.fingerprint
+        ), summed AS (
+            SELECT w.*, sum(CASE WHEN w.lacks_digest THEN greatest(w.size, 65536) END)
+                            OVER (ORDER BY w.size ROWS UNBOUNDED PRECEDING) AS bytes
+            FROM weighed w
         )
-        SELECT jsonb_agg(jsonb_build_array(i.kind, i.path, i.owner, CASE i.kind
-                   WHEN 'file' THEN sched.entry_fingerprint(d.kind, d.file_id, d.version, d.size)
-                   ELSE sched.fingerprint(i.kind, i.owner, i.path) END) ORDER BY i.owner, i.path)
-        FROM input i LEFT JOIN public.fs_user u ON u.user_name = i.owner
-        LEFT JOIN public.directory d
-            ON d.home = u.home AND d.user_name = i.owner AND d.parent = i.folder AND d.name = i.entry);
+        SELECT jsonb_agg(jsonb_build_array(s.kind, s.path, s.owner, CASE
+            WHEN s.kind <> 'file' AND s.fingerprint = 'directory'
+                THEN coalesce(CASE s.kind WHEN 'listing' THEN l.contents ELSE l.names END, '0')
+            WHEN s.lacks_digest AND s.bytes <= 268435456 THEN s.fingerprint || ':'
+                || sched.content_digest(s.home, s.layout, s.file_id, s.size, s.block_size)
+            ELSE coalesce(s.known, s.fingerprint) END) ORDER BY s.owner, s.path)
+        FROM summed s LEFT JOIN sched.listings(in_pool, in_job_id,
+            (SELECT array_agg(i.owner ORDER BY i.owner, i.path) FROM input i WHERE i.kind <> 'file'),
+            (SELECT array_agg(i.path ORDER BY i.owner, i.path) FROM input i WHERE i.kind <> 'file')) l
+            ON l.owner = s.owner AND l.path = s.path);
 END
 $$;
 
@@ -155,161 +207,29 @@ CREATE OR REPLACE FUNCTION sched.record_inputs(
     in_pool int4, in_job_id int8, in_task_index int8, in_attempt int4, in_mount jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    homes   int8[];
-    inodes  int8[];
-    entries jsonb;
-    inputs  jsonb;
+    homes     int8[];
+    inodes    int8[];
+    entries   jsonb;
+    has_files bool;
+    known     text[];
+    inputs    jsonb;
 BEGIN
     PERFORM dbos_skip_reads();
     SELECT array_agg(x.home) FILTER (WHERE x.inode IS NOT NULL), array_agg(x.inode) FILTER (WHERE x.inode IS NOT NULL),
            jsonb_agg(x.entry) FILTER (WHERE x.entry IS NOT NULL)
     INTO homes, inodes, entries
     FROM sched.store_table_inputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index, in_attempt) x;
+    has_files := in_mount -> 'paths' <> '{}' OR inodes IS NOT NULL OR entries IS NOT NULL;
+    known := sched.store_outputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index, in_attempt,
+                                 CASE WHEN has_files THEN sched.file_outputs() END);
     IF in_mount -> 'paths' = 'null' THEN
         inputs := '[["unknown", "the task has used too many paths"]]';
-    ELSIF in_mount -> 'paths' <> '{}' OR inodes IS NOT NULL OR entries IS NOT NULL THEN
-        inputs := sched.file_inputs(in_mount, homes, inodes, entries);
+    ELSIF has_files THEN
+        inputs := sched.file_inputs(in_pool, in_job_id, in_mount, homes, inodes, entries, known);
     END IF;
     IF inputs IS NOT NULL THEN
         PERFORM sched.store_file_inputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index,
                                         in_attempt, inputs);
     END IF;
-END
-$$;
-
--- The inputs of the tasks that have succeeded, without the tables that are unchanged.
-CREATE OR REPLACE FUNCTION sched.stored_inputs(in_pool int4, in_proof uuid, in_job_id int8)
-RETURNS TABLE (task_index int8, task_name text, kind text, name text, user_name text, fingerprint text)
-LANGUAGE plpgsql AS $$
-BEGIN
-    PERFORM sched.authorize(in_pool, in_proof, in_job_id);
-    PERFORM 1 FROM sched.step s WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.atomic LIMIT 1;
-    IF NOT FOUND THEN
-        RAISE EXCEPTION 'job % is not atomic, so its inputs are not known', in_job_id
-            USING ERRCODE = '55000', HINT = 'submit it with --atomic';
-    END IF;
-    RETURN QUERY
-    WITH input AS (
-        SELECT i.*, s.name AS step_name FROM sched.input i
-        JOIN sched.task t ON t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = i.task_index
-            AND t.attempts = i.attempt AND t.state = 'succeeded'
-        JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = t.step
-        WHERE i.pool = in_pool AND i.job_id = in_job_id AND i.kind <> 'merged'
-    ), current AS (
-        SELECT x.table_oid, x.spans, dbos_read_digest(x.table_oid::oid, x.spans)::text AS digest
-        FROM (SELECT DISTINCT i.table_oid, i.spans FROM input i WHERE i.spans IS NOT NULL) x
-    )
-    SELECT i.task_index, i.step_name, i.kind, i.name, i.user_name,
-           CASE WHEN i.spans IS NULL THEN i.fingerprint END
-    FROM input i LEFT JOIN current c ON c.table_oid = i.table_oid AND c.spans = i.spans
-    WHERE (c.digest = i.fingerprint) IS NOT TRUE
-    UNION ALL
-    SELECT t.task_index, s.name, 'unknown', 'its branch is not merged', NULL, NULL FROM sched.step s
-    JOIN sched.task t ON t.pool = in_pool AND t.job_id = in_job_id AND t.step = s.step AND t.state = 'succeeded'
-    WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.review AND NOT EXISTS (
-        SELECT 1 FROM sched.input i WHERE i.pool = in_pool AND i.job_id = in_job_id
-            AND i.task_index = t.task_index AND i.attempt = t.attempts);
-END
-$$;
-
--- The inputs that have changed since their task ran. change is changed, created, deleted or unknown.
-CREATE OR REPLACE FUNCTION sched.stale(in_pool int4, in_job_id int8)
-RETURNS TABLE (task_index int8, task_name text, kind text, name text, user_name text, change text)
-LANGUAGE plpgsql AS $$
-DECLARE
-    earlier text;
-    present text;
-BEGIN
-    FOR task_index, task_name, kind, name, user_name, earlier IN
-        SELECT * FROM sched.stored_inputs(in_pool, sched.proof(in_pool), in_job_id) ORDER BY 1, 3, 4
-    LOOP
-        change := CASE kind WHEN 'unknown' THEN kind ELSE 'changed' END;
-        IF user_name IS NOT NULL THEN
-            present := sched.fingerprint(kind, user_name, name);
-            CONTINUE WHEN present IS NOT DISTINCT FROM earlier;
-            change := CASE WHEN present IS NULL THEN 'deleted' WHEN earlier IS NULL THEN 'created'
-                           ELSE change END;
-            kind := replace(kind, 'listing', 'directory');
-        END IF;
-        RETURN NEXT;
-    END LOOP;
-END
-$$;
-
--- Queues the tasks in_tasks of an ended job again, and those that did not succeed. The caller holds
--- the pool's lock.
-CREATE OR REPLACE FUNCTION sched.requeue_tasks(
-    in_pool int4, in_now timestamptz, in_job_id int8, in_tasks int8[])
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    task   int8;
-    undone int8 := 0;
-BEGIN
-    PERFORM 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id
-        AND j.finished_at IS NOT NULL AND NOT j.expired;
-    IF NOT FOUND THEN
-        RETURN;  -- The job has been retried or has expired since the request.
-    END IF;
-    FOREACH task IN ARRAY in_tasks LOOP
-        UPDATE sched.task t SET state = 'waiting' WHERE t.pool = in_pool AND t.job_id = in_job_id
-            AND t.task_index = task AND t.state = 'succeeded';
-        CONTINUE WHEN NOT FOUND;
-        undone := undone + 1;
-        UPDATE sched.task t SET blockers = t.blockers + 1
-        WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.task_index IN (
-            SELECT e.next_index FROM sched.edge e
-            WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index = task);
-    END LOOP;
-    UPDATE sched.job j SET succeeded = j.succeeded - undone
-    WHERE j.pool = in_pool AND j.job_id = in_job_id;
-    PERFORM sched.requeue_job(in_pool, in_now, in_job_id);
-END
-$$;
-
--- Runs some tasks of an ended job again, with all that follow them and all that did not succeed.
--- Returns their number.
-CREATE OR REPLACE FUNCTION sched.rerun_tasks(in_pool int4, in_proof uuid, in_job_id int8, in_tasks int8[])
-RETURNS int8 LANGUAGE plpgsql AS $$
-DECLARE
-    j       record;
-    reached int8[];
-    at_time timestamptz;
-BEGIN
-    PERFORM sched.authorize(in_pool, in_proof, in_job_id);
-    PERFORM sched.check_starter(in_pool, in_job_id);
-    SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
-    IF j.finished_at IS NULL THEN
-        RAISE EXCEPTION 'job % is %: only a job that has ended can be retried', in_job_id, j.state
-            USING ERRCODE = '55000';
-    ELSIF coalesce(cardinality(in_tasks), 0) = 0 THEN
-        RETURN 0;
-    END IF;
-    PERFORM sched.require(j.kind NOT IN ('gang', 'service'), 'a gang or a service runs again only as a whole');
-    -- The pool is locked while these rows are rewritten.
-    PERFORM sched.require(cardinality(in_tasks) + j.failed <= 5000 AND j.succeeded <= 200000,
-        'a job with more than 5000 stale or 200000 finished tasks cannot be retried; submit it again');
-    WITH RECURSIVE later (task_index) AS (
-        SELECT unnest(in_tasks)
-        UNION
-        SELECT e.next_index FROM later l JOIN sched.edge e
-            ON e.pool = in_pool AND e.job_id = in_job_id AND e.task_index = l.task_index)
-    SELECT coalesce(array_agg(t.task_index), '{}') INTO reached FROM later l JOIN sched.task t
-        ON t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = l.task_index
-    WHERE t.state = 'succeeded';
-    IF sched.in_explicit_transaction() THEN
-        PERFORM sched.add_request(in_pool, in_job_id, 'rerun', reached);
-    ELSE
-        at_time := sched.lock_pool(in_pool);
-        PERFORM sched.requeue_tasks(in_pool, at_time, in_job_id, reached);
-        PERFORM sched.dispatch(in_pool, at_time);
-    END IF;
-    RETURN cardinality(reached) + j.tasks - j.succeeded;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.rerun(in_pool int4, in_job_id int8, in_tasks int8[])
-RETURNS int8 LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN sched.rerun_tasks(in_pool, sched.proof(in_pool), in_job_id, in_tasks);
 END
 $$;

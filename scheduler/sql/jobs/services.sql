@@ -150,7 +150,8 @@ END
 $$;
 
 -- Merges in_spec into the current version's specification, and rolls the result out as a new
--- version, which it returns. The keys of "env" and "resources" are merged one by one.
+-- version, which it returns. The keys of "env" and "resources" are merged one by one. New grants keep
+-- the "only" of the old ones, unless they have their own.
 CREATE OR REPLACE FUNCTION sched.add_version(in_pool int4, in_name text, in_spec jsonb)
 RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
@@ -162,6 +163,12 @@ BEGIN
     SELECT v.spec, v.version INTO job, current FROM sched.service s, sched.service_version v
     WHERE s.pool = in_pool AND s.name = in_name
       AND v.pool = in_pool AND v.name = in_name AND v.version = s.version;
+    IF job -> 'sandbox' ? 'only' AND sched.check_grants(in_spec -> 'sandbox') IS NOT NULL
+        AND NOT in_spec -> 'sandbox' ? 'only'
+    THEN
+        in_spec := in_spec || jsonb_build_object('sandbox',
+            sched.check_grants(in_spec -> 'sandbox') || jsonb_build_object('only', job -> 'sandbox' -> 'only'));
+    END IF;
     job := jsonb_strip_nulls(coalesce(job, jsonb_build_object('user', current_user))
         || (in_spec - 'max_unavailable' - 'health_grace_s' - 'revert' - 'scale')
         || jsonb_build_object(

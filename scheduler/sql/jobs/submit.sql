@@ -51,7 +51,7 @@ BEGIN
     PERFORM sched.check_keys(in_spec, ARRAY['command', 'script', 'cwd', 'env', 'stdout', 'stderr',
         'cpus', 'memory', 'resources', 'constraints', 'time_limit_s', 'retries', 'requeue',
         'health', 'umask', 'sandbox', 'atomic', 'review', 'serializable', 'isolation',
-        'branch'] || others);
+        'branch'] || others || CASE WHEN in_name IS NOT NULL THEN ARRAY['array_index'] END);
     IF in_spec ?| others THEN
         extra := sched.check_controls(in_spec, in_is_service);
     END IF;
@@ -100,7 +100,12 @@ BEGIN
             s.retries, s.requeue, s.atomic, s.review, s.serializable, s.branch, extra - 'stdin_base64');
     INSERT INTO sched.launch (pool, job_id, step, spec)
     VALUES (in_pool, in_job_id, in_step, jsonb_strip_nulls(jsonb_build_object(
-        'command', s.command, 'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
+        -- A worker that does not know "array_task" would run the command with another index.
+        'command', CASE WHEN in_spec ? 'array_index' THEN ARRAY['/proc/this worker is too old for arrays in graphs']
+                        ELSE s.command END,
+        'array_task', CASE WHEN in_spec ? 'array_index' THEN
+            jsonb_build_array((in_spec ->> 'array_index')::int8, s.command) END,
+        'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
         'stderr', s.stderr, 'health', s.health, 'umask', s.umask, 'task_name', in_name,
         'names_cpus', nullif(in_spec ->> 'cpus' IS NOT NULL, false),
         'sandbox', grants, 'atomic', s.atomic, 'review', s.review, 'branch', s.branch, 'controls',
@@ -132,55 +137,6 @@ BEGIN
         tasks := tasks + (previous - r.low) / r.stride + 1;
     END LOOP;
     PERFORM sched.require(tasks <= 10000000, 'an array has at most 10000000 tasks');
-    RETURN tasks;
-END
-$$;
-
--- Adds the tasks of a graph, and returns their number. A task may name only earlier tasks in
--- "after", which rules out cycles. in_defaults holds the options that a task does not set.
-CREATE OR REPLACE FUNCTION sched.add_graph(
-    in_pool int4, in_job_id int8, in_tasks jsonb, in_defaults jsonb)
-RETURNS int8 LANGUAGE plpgsql AS $$
-DECLARE
-    t     record;
-    wrong text;
-    tasks int8 := jsonb_array_length(in_tasks);
-BEGIN
-    PERFORM sched.require(tasks BETWEEN 1 AND 2000, 'a graph has from 1 to 2000 tasks');
-    -- Each task stores its own copy of the defaults, perhaps while the pool is locked.
-    PERFORM sched.require(octet_length(in_defaults::text) * tasks <= 8388608,
-        'the defaults of a graph, times its number of tasks, have at most 8 MiB');
-    PERFORM sched.require(coalesce(sum(jsonb_array_length(e -> 'after')), 0) <= 10000,
-        'a graph has at most 10000 dependencies'),
-        sched.require(count(DISTINCT nullif(e ->> 'name', '')) = tasks,
-        'each task of a graph needs a name of its own')
-    FROM jsonb_array_elements(in_tasks) e;
-    FOR t IN SELECT e.spec, (e.n - 1)::int4 AS step
-             FROM jsonb_array_elements(in_tasks) WITH ORDINALITY AS e (spec, n)
-    LOOP
-        PERFORM sched.add_step(in_pool, in_job_id, t.step, t.spec ->> 'name',
-            in_defaults || (t.spec - 'name' - 'after') || jsonb_build_object('env',
-                coalesce(in_defaults -> 'env', '{}') || coalesce(t.spec -> 'env', '{}')),
-            false);
-        INSERT INTO sched.task (pool, job_id, task_index, first_index, step, blockers)
-        VALUES (in_pool, in_job_id, t.step, t.step, t.step,
-                (SELECT count(DISTINCT a) FROM jsonb_array_elements_text(t.spec -> 'after') a));
-    END LOOP;
-    WITH node AS (
-        SELECT e.spec ->> 'name' AS name, e.spec -> 'after' AS after, e.n - 1 AS task_index
-        FROM jsonb_array_elements(in_tasks) WITH ORDINALITY AS e (spec, n)
-    ), link AS (
-        SELECT DISTINCT n.name, n.task_index, a AS after, p.task_index AS before
-        FROM node n CROSS JOIN LATERAL jsonb_array_elements_text(n.after) a
-        LEFT JOIN node p ON p.name = a
-    ), added AS (
-        INSERT INTO sched.edge (pool, job_id, task_index, next_index)
-        SELECT in_pool, in_job_id, l.before, l.task_index FROM link l WHERE l.before IS NOT NULL
-    )
-    SELECT min(format('task "%s" runs after "%s", which is not an earlier task of the graph',
-                      l.name, l.after))
-    INTO wrong FROM link l WHERE l.before IS NULL OR l.before >= l.task_index;
-    PERFORM sched.require(wrong IS NULL, wrong);
     RETURN tasks;
 END
 $$;
@@ -248,7 +204,7 @@ BEGIN
         (jsonb_typeof(j.environment) = 'object', 'environment must be an object of strings')
     ) AS c (holds, message) WHERE NOT c.holds;
     IF j.tasks IS NOT NULL THEN
-        total := sched.add_graph(in_pool, in_job_id, j.tasks, step_spec);
+        total := sched.add_graph(in_pool, in_job_id, sched.expand_arrays(j.tasks), step_spec);
     ELSE
         PERFORM sched.add_step(in_pool, in_job_id, 0, NULL, step_spec, in_is_service);
         IF j."array" IS NOT NULL THEN
@@ -317,6 +273,7 @@ BEGIN
     PERFORM sched.number_job(in_pool, in_job_id);
     IF in_after IS NOT NULL THEN
         PERFORM sched.add_dependencies(in_pool, in_job_id, in_after);
+        PERFORM sched.join_pipeline(in_pool, in_job_id, in_after);
     END IF;
     PERFORM sched.release_job(in_pool, in_now, in_job_id);
 END

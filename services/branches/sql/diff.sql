@@ -60,7 +60,7 @@ BEGIN
         LEFT JOIN (SELECT DISTINCT r.new_row -> 'pool' AS pool, r.new_row -> 'job_id' AS job_id
                    FROM dbos_branch.rows_of(in_branch, 'sched.request') r) r
             ON r.pool = d.key -> 'pool' AND r.job_id = d.key -> 'job_id'
-        WHERE d.action <> 'insert' OR r.job_id IS NULL AND in_name <> 'sched.input';
+        WHERE d.action <> 'insert' OR r.job_id IS NULL AND in_name NOT IN ('sched.input', 'sched.written');
     ELSIF in_name = 'fs.root' THEN
         RETURN QUERY SELECT d.key FROM dbos_branch_diff(in_branch, in_table, false) d WHERE d.action = 'delete';
     ELSE
@@ -85,7 +85,7 @@ BEGIN
         FROM dbos_branch_tables(in_branch) t
         WHERE NOT t.is_service OR t.table_name NOT IN ('dbos_branch.locked_file', 'fs.tree')
             AND (t.table_name <> 'dbos_branch.effect' OR t.database_name <> current_database())
-            AND (t.table_name <> 'sched.input' OR t.is_readable)
+            AND (t.table_name NOT IN ('sched.input', 'sched.written') OR t.is_readable)
         ORDER BY 1, 2
     LOOP
         SELECT NULL::int8, NULL::int8, NULL::int8, false INTO inserted, updated, deleted, is_in_files;

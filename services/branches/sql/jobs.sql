@@ -63,7 +63,8 @@ $$;
 -- False if a merge of the branch would have no effect.
 CREATE OR REPLACE FUNCTION dbos_branch.has_changes(in_branch text) RETURNS bool LANGUAGE sql STABLE AS $$
     SELECT EXISTS (SELECT 1 FROM dbos_branch_tables(in_branch) t WHERE NOT t.is_service
-                   OR t.table_name NOT IN ('dbos_branch.locked_file', 'fs.tree', 'fs.quota', 'sched.input'))
+                   OR t.table_name NOT IN ('dbos_branch.locked_file', 'fs.tree', 'fs.quota', 'sched.input',
+                                           'sched.written'))
         OR EXISTS (SELECT 1 FROM dbos_branch_schema_changes(in_branch))
         OR EXISTS (SELECT 1 FROM dbos_branch_notifications(in_branch))
 $$;

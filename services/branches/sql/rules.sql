@@ -43,7 +43,8 @@ LANGUAGE sql STABLE AS $$
 
         ('sched.pool', 'live', NULL, 'sched.* public.worker public.task'),
         ('sched.pool', 'merged', NULL, 'sched.job sched.step sched.launch sched.task sched.edge'),
-        ('sched.pool', 'merged', NULL, 'sched.environment sched.request sched.job_owner sched.input'),
+        ('sched.pool', 'merged', NULL, 'sched.environment sched.request sched.job_owner'),
+        ('sched.pool', 'merged', NULL, 'sched.input sched.written'),
         ('sched.pool', 'unvalidated', NULL, 'sched.*'),
         ('sched.pool', 'empty', NULL, 'sched.caller'),
         ('sched.pool', 'finish', 'finish_job', 'sched.job'),

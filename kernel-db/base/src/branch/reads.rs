@@ -95,6 +95,13 @@ impl TableReads {
         self.spans = Self::whole(self.table).spans;
     }
 
+    /// True if a span has `key`, which lacks the storage id. The spans must be sorted and disjoint.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        let after = self.spans.partition_point(|span| &span.from[..] <= key);
+        let span = self.spans[..after].last();
+        span.is_some_and(|span| span.from == key || key < &span.to[..])
+    }
+
     pub fn to_bytes(&self) -> Bytes {
         self.encode_to_vec().into()
     }

@@ -279,6 +279,16 @@ impl TxnEnv {
     pub fn user(&self) -> &str {
         self.context.as_ref().map_or(DEFAULT_USER, |c| &c.user)
     }
+
+    /// 42501 for a connection that must stay within its database. `what` completes "cannot ...".
+    pub fn require_unconfined(&self, what: &str) -> Result<()> {
+        let context = self.context.as_ref();
+        if context.is_none_or(|own| own.setting(crate::context::CONFINED).is_none()) {
+            return Ok(());
+        }
+        let message = format!("a confined connection cannot {what}");
+        Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
+    }
 }
 
 /// Read leases (see `leases.rs`): a transaction asks, is undone, and runs again with the answer.

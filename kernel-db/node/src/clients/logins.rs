@@ -7,10 +7,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::audit::{self, AuditLog};
+use super::confinement;
 use crate::cluster::{Cluster, Schema};
 use crate::gateway::BranchGateways;
 use kernel_base::branch::{BRANCH, BRANCH_STAMP};
-use kernel_base::context::Context;
+use kernel_base::context::{CONFINED, Context};
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::owner;
 use kernel_base::transaction::DEFAULT_USER;
@@ -97,7 +98,12 @@ impl Logins {
         let mut admission = self.admit(&login)?;
         if let Some(name) = branch {
             let context = &mut admission.context;
-            let role = self.schema.catalog().session_role(&Actor::of(context))?;
+            let (catalog, mut actor) = (self.schema.catalog(), Actor::of(context));
+            if login.confinement.is_some() {
+                actor.login = catalog.role(&login.user).map_or(0, |role| role.meta.oid);
+                actor.session = None;
+            }
+            let role = catalog.session_role(&actor)?;
             let open = self.branches.enter(&name, role).await?;
             context.branch = Some(open.record.branch);
             context.put(BRANCH, Some(name));
@@ -110,11 +116,17 @@ impl Logins {
     fn admit(&self, login: &Login) -> Result<Admission> {
         let (catalog, is_secure) = (self.schema.catalog(), self.cluster.config.is_secure());
         let database = find(&catalog, &login.database, is_secure)?;
-        let role = catalog.admit(&login.user, database, is_secure)?;
+        let mut role = catalog.admit(&login.user, database, is_secure)?;
+        let mut user = &login.user;
+        if let Some(wanted) = &login.confinement {
+            user = &role
+                .insert(confinement::role(&catalog, role, wanted, database)?)
+                .name;
+        }
         let mut context = Context {
             role_id: role.map_or(0, |role| role.meta.oid),
             quota_role_id: role.and_then(|role| role.quotas.shared_with).unwrap_or(0),
-            user: login.user.clone(),
+            user: user.clone(),
             database: database.name.clone(),
             database_id: database.meta.oid,
             temp_schema: format!(
@@ -143,10 +155,13 @@ impl Logins {
             "lc_ctype",
             (ctype != DEFAULT_CTYPE).then(|| ctype.to_string()),
         );
+        // A worker logs in for a task, and names the role of the task's URL.
+        let of_task = login.identity.get(ROLE).filter(|_| login.relay.is_some());
         let own = catalog
-            .role(&context.user)
+            .role(of_task.unwrap_or(&context.user))
             .map(|role| role.settings.clone());
         context.settings.extend(own.unwrap_or_default());
+        context.put(CONFINED, login.confinement.as_ref().map(|_| user.clone()));
         // The owner of this database is a member of `pg_database_owner`.
         let catalog = catalog.scoped(&Arc::new(name_scope(&context)));
         let mut warnings = apply_identity(&catalog, login, &mut context)?;

@@ -1,6 +1,7 @@
 //! What the node does for client connections besides running their statements.
 
 pub mod audit;
+mod confinement;
 mod listeners;
 mod logins;
 mod storage_quotas;

@@ -383,6 +383,10 @@ impl Change<'_> {
             self.access.want(Lock::Catalog(Key::object(oid)), Mode::Use);
         }
         for &oid in &changed {
+            let object = before.object(oid).or(self.catalog.object(oid));
+            if matches!(object, Some(Object::Role(_) | Object::Database(_))) {
+                self.env.require_unconfined("change roles or databases")?;
+            }
             if let Some(rules) = &before.branch {
                 crate::branch::check_change(rules, before.object(oid), self.catalog.object(oid))?;
             }

@@ -64,6 +64,8 @@ pub struct Launch {
     health: Option<Check>,
     umask: Option<u32>,
     task_name: Option<String>,
+    /// The index and the command of a task in an array of a graph.
+    array_task: Option<(i64, Vec<String>)>,
     /// What the job asks for.
     pub sandbox: Option<Grants>,
     #[serde(default)]
@@ -188,6 +190,11 @@ impl Order {
         let mut own = self.variables();
         own.extend(owner.into_iter().flat_map(Owner::variables));
         own.extend(launch.task_name.map(|name| ("DBOS_TASK_NAME", name)));
+        let mut command = launch.command;
+        if let Some((index, of_array)) = launch.array_task {
+            own.push(("DBOS_TASK_INDEX", index.to_string()));
+            command = of_array;
+        }
         own.extend(gpus.map(|gpus| ("CUDA_VISIBLE_DEVICES", gpus.join(","))));
         self.add_slurm_variables(&mut variables, launch.script.as_deref())?;
         let output_links = self.output_links([&launch.stdout, &launch.stderr], &variables);
@@ -213,7 +220,7 @@ impl Order {
             _ => ScriptMode::Utf8,
         };
         let start = Start {
-            command: launch.command,
+            command,
             script: launch.script,
             script_mode,
             cwd: launch.cwd,

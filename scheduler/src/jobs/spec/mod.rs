@@ -140,6 +140,8 @@ pub struct GraphTask {
     pub name: String,
     /// The names of the tasks that must succeed first.
     pub after: Vec<String>,
+    /// First, last and stride. Unless it is empty, the graph gets a task `NAME[INDEX]` for each index.
+    pub array: Vec<[u64; 3]>,
     pub task: TaskSpec,
 }
 
@@ -318,6 +320,9 @@ impl GraphTask {
         let mut json = Value::Object(self.task.fields());
         json["name"] = json!(self.name);
         json["after"] = json!(self.after);
+        if !self.array.is_empty() {
+            json["array"] = json!(self.array);
+        }
         json
     }
 }

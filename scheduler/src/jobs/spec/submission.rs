@@ -108,7 +108,11 @@ impl JobSpec {
             self.task.cwd = Some(directory(None)?);
         }
         if self.environment == Environment::Unspecified {
-            self.environment = Environment::Given(environment());
+            let mut variables = environment();
+            if let Some(grants) = &self.task.sandbox {
+                variables.retain(|name, _| grants.inherits(name));
+            }
+            self.environment = Environment::Given(variables);
         }
         self.user = self.user.take().or_else(user_name);
         self.task.umask.get_or_insert_with(umask);

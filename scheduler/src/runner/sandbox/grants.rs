@@ -31,6 +31,10 @@ pub struct Grants {
     pub allow_host: Vec<AllowedHost>,
     /// A directory whose contents replace the system's directories.
     pub rootfs: Option<String>,
+    /// Unless it is empty, the task has no other of its owner's directories, which are absolute paths, and
+    /// no other databases.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub only: Vec<String>,
 }
 
 /// A granted path that has passed the checks.
@@ -171,7 +175,7 @@ impl Sandbox {
 
     /// Through a mount of the cluster's files, a task would read and write past its branch.
     fn keep_from_trunk(&self, path: &Path) -> io::Result<()> {
-        if !self.is_in_branch || path.iter().any(|name| name == "..") {
+        if !self.is_kept_apart() || path.iter().any(|name| name == "..") {
             return Ok(());
         }
         let mounts = FileMounts::list()?;
@@ -181,6 +185,11 @@ impl Sandbox {
         else {
             return Ok(());
         };
+        if self.grants.is_limited() {
+            return Err(Error::other(
+                "it is on a mount of the cluster's files, and outside --only",
+            ));
+        }
         Err(Error::other(format!(
             "{} is a mount of the cluster's files, which is outside the job's branch; the branch's \
              files are in {FILES}, and wherever the submitter has mounted them",

@@ -5,7 +5,7 @@
 //!
 //! 1. It waits until the runner has mapped its ids and moved it into the task's cgroup.
 //! 2. It builds a new root directory (`root`, `mounts`), from the paths that the task may have
-//!    (`grants`, `file_mounts`).
+//!    (`grants`, `file_mounts`, `only`).
 //! 3. It gives up its capabilities, and applies Landlock and a seccomp filter (`restrict`).
 //! 4. It checks that the task has its directory (`missing`).
 //! 5. It starts the command, and reports its status. It forwards the task's connections to the worker
@@ -25,6 +25,7 @@ mod init;
 mod missing;
 mod mounts;
 mod network;
+mod only;
 mod restrict;
 mod root;
 mod service;
@@ -76,7 +77,7 @@ pub struct Terms {
     pub login: Option<TaskLogin>,
     /// Startup settings that the task cannot change.
     pub options: String,
-    /// Only the hosts and the network count.
+    /// Only the hosts, the network and the databases count.
     pub grants: Grants,
 }
 
@@ -98,6 +99,8 @@ pub trait Host: Send + Sync {
     fn fingerprint(&self) -> Option<&str>;
     /// The hosts and ports at which clients outside reach the database.
     fn addresses(&self) -> Vec<(String, u16)>;
+    /// The path and the text of the certificates with which a client verifies a secure local cluster.
+    fn authorities(&self) -> Option<(PathBuf, String)>;
     /// The files and directories with the cluster's data and the worker's credentials.
     fn secrets(&self) -> Vec<PathBuf>;
     /// The program `dbos`.
@@ -142,6 +145,9 @@ pub struct Sandbox {
     pub cluster: String,
     #[serde(default)]
     pub forwards: Vec<Forward>,
+    /// As [`Host::authorities`]. The cluster's URLs name that file, whose directory is hidden.
+    #[serde(default)]
+    pub authorities: Option<(PathBuf, String)>,
     /// The task may open terminals.
     #[serde(default)]
     pub has_terminals: bool,

@@ -53,7 +53,7 @@ pub struct Forward {
 impl Sandbox {
     /// True if the task is in the worker's network, from which it could reach the trunk.
     pub fn shares_network(&self) -> bool {
-        self.grants.allow_network && !self.is_in_branch
+        self.grants.allow_network && !self.is_kept_apart()
     }
 
     /// Each forward with its address. All forwards of a name have the same one.

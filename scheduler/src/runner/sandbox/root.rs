@@ -258,16 +258,21 @@ impl<'a> Root<'a> {
             let failed = context(format!("cannot mount {}", tree.target.display()));
             mounts.attach(tree).map_err(failed)?;
         }
-        if self.sandbox.is_in_branch {
+        if self.sandbox.is_kept_apart() {
             self.hide_trunk(&mut mounts)?;
         }
-        self.add_same_paths(&mut mounts);
+        self.add_same_paths(&mut mounts)?;
         add_host_names(&self.sandbox.host_lines())?;
         let terminals = self
             .sandbox
             .has_terminals
             .then(mount_terminals)
             .transpose()?;
+        if let Some((path, text)) = &self.sandbox.authorities {
+            let copy = Path::new(RUNTIME).join("ca.crt");
+            fs::write(&copy, text)?;
+            self.links.push((path.clone(), copy));
+        }
         fs::create_dir(NO_DIRECTORY)?;
         if has_environments {
             missing::create_failing_python()?;
@@ -318,22 +323,34 @@ impl<'a> Root<'a> {
     }
 
     /// Shows the task's files where its submitter has them. A path stays out if the files lack its
-    /// directory, or if it would be new in a directory of the system.
-    fn add_same_paths(&mut self, mounts: &mut Mounts) {
-        let sandbox = self.sandbox;
+    /// directory, or if it would be new in a directory of the system. With `--only`, these mounts
+    /// replace that of all files, and each named directory must exist.
+    fn add_same_paths(&mut self, mounts: &mut Mounts) -> io::Result<()> {
+        let (sandbox, first) = (self.sandbox, self.trees.len());
         for same in &sandbox.same_paths {
-            let Ok(directory) = open_in_files(&same.directory) else {
-                continue;
-            };
-            let place = (&directory, Path::new(""));
-            let Ok(tree) = self.add(place, same.point.clone(), !same.is_read_only) else {
-                continue;
-            };
-            tree.is_files = true;
-            if mounts.attach(tree).is_err() {
-                self.trees.pop();
+            let added = open_in_files(&same.directory).and_then(|directory| {
+                let place = (&directory, Path::new(""));
+                self.add(place, same.point.clone(), !same.is_read_only)
+            });
+            match added {
+                Ok(tree) => tree.is_files = true,
+                Err(error) if same.point.starts_with(FILES) => {
+                    let name = same.directory.display();
+                    return Err(context(format!(
+                        "--only: cannot open /{name} in the job's files"
+                    ))(error));
+                }
+                Err(_) => {}
             }
         }
+        let mut added = self.trees.split_off(first);
+        if sandbox.grants.is_limited() && sandbox.files.is_some() {
+            mount::unmount(FILES, UnmountFlags::DETACH)?;
+            self.trees.retain(|tree| !tree.is_files);
+        }
+        added.retain(|tree| mounts.attach(tree).is_ok());
+        self.trees.extend(added);
+        Ok(())
     }
 }
 

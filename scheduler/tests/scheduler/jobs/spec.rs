@@ -20,6 +20,7 @@ async fn a_typed_specification_is_submitted() {
             name: name.into(),
             after: after.iter().map(ToString::to_string).collect(),
             task: JobSpec::new(["true"]).task,
+            ..GraphTask::default()
         };
         let mut graph = JobSpec {
             after: vec![first],

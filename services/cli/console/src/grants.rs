@@ -37,6 +37,7 @@ impl GrantArgs {
             allow_network: self.allow_network,
             allow_host: self.allow_host.clone(),
             rootfs: rootfs.map(|path| directory(Some(path))).transpose()?,
+            only: Vec::new(),
         })
     }
 }

@@ -66,6 +66,7 @@ impl Gateway {
                 self.cluster.store_for_reads(*ts, BTreeMap::new(), cancel)
             }
             (Some(moment), _) => {
+                env.require_unconfined("read an earlier time")?;
                 return Box::pin(self.open_earlier(read, &moment, groups, env, deadline)).await;
             }
             (None, _) => {

@@ -2,6 +2,7 @@
 
 mod definitions;
 mod relations;
+mod writes;
 
 use serde_json::Value as Json;
 use xxhash_rust::xxh3::xxh3_64_with_seed;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use sha2::{Digest, Sha256};
 
 use super::definitions::differences;
+use super::writes;
 use kernel_base::branch::reads::{Span, TableReads};
 use kernel_base::branch::registry::{HOME, Mark, Record};
 use kernel_base::branch::{BranchStore, Mode, Pages, Space, refused};
@@ -113,6 +114,41 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
         ];
         function("dbos_branch_reads", (&[Text], given), &columns, reads)
     }),
+    ("dbos_branch_writes", |given| {
+        let columns = [
+            ("table_name", Text),
+            ("table_oid", Oid),
+            ("writes", Bytea),
+            ("has_deleted", Bool),
+        ];
+        function(
+            "dbos_branch_writes",
+            (&[Text], given),
+            &columns,
+            writes::of_branch,
+        )
+    }),
+    ("dbos_digest_change", |given| {
+        let (args, columns) = ([Bytea, Bytea], [("dbos_digest_change", Int8)]);
+        function(
+            "dbos_digest_change",
+            (&args, given),
+            &columns,
+            writes::digest_change,
+        )
+    }),
+    ("dbos_lacks_rows", |given| {
+        let (args, columns) = (
+            [Oid, Bytea, Bytea.array_of(), Int8],
+            [("dbos_lacks_rows", Bool)],
+        );
+        function(
+            "dbos_lacks_rows",
+            (&args, given),
+            &columns,
+            writes::lacks_rows,
+        )
+    }),
 ];
 
 fn function(
@@ -133,20 +169,21 @@ fn function(
     })
 }
 
-fn listed(rows: Vec<Vec<Value>>) -> Rows {
+pub(super) fn listed(rows: Vec<Vec<Value>>) -> Rows {
     Box::new(rows.into_iter().map(Ok))
 }
 
 /// A branch at a fresh snapshot of the trunk.
-struct Opened {
-    record: Record,
-    base: Arc<Base>,
-    own: OwnObjects,
-    store: Box<dyn Store + Send>,
+pub(super) struct Opened {
+    pub record: Record,
+    pub base: Arc<Base>,
+    pub own: OwnObjects,
+    pub store: Box<dyn Store + Send>,
 }
 
 impl Opened {
-    fn new(name: &Value, ctx: &ExecCtx<'_>) -> Result<Self> {
+    pub fn new(name: &Value, ctx: &ExecCtx<'_>) -> Result<Self> {
+        ctx.env.require_unconfined("examine a branch")?;
         let mut store = crate::provenance::snapshot(ctx)?;
         let record = Record::find(name.as_str().unwrap_or_default(), &mut *store)?;
         branch::require_owner(ctx.catalog(), ctx.role(), &record)?;
@@ -165,7 +202,7 @@ impl Opened {
         })
     }
 
-    fn catalog(&self, ctx: &ExecCtx<'_>) -> Arc<Catalog> {
+    pub fn catalog(&self, ctx: &ExecCtx<'_>) -> Arc<Catalog> {
         match ctx.catalog().branch {
             Some(_) => Arc::clone(ctx.catalog()),
             None => Arc::new(self.base.catalog(ctx.catalog(), &self.own, None)),

@@ -102,6 +102,7 @@ pub(super) static GENERAL: &[Definition] = &[
     }),
     fixed(kernel_base::branch::BRANCH, "", "string"),
     fixed(kernel_base::branch::BRANCH_STAMP, "", "string"),
+    fixed(kernel_base::context::CONFINED, "", "string"),
     free(super::HELD_BEFORE, "", "string", positive_real),
     free("dbos.job", "", "string", any),
     free(super::LAYOUT, "auto", "enum", |v| {

@@ -87,6 +87,10 @@ pub fn wanted(
         return Err(Error::other(
             "a gang cannot run in a branch, because its members need the worker's network, which leads to the trunk",
         ));
+    } else if needs_network && grants.is_limited() {
+        return Err(Error::other(
+            "a gang cannot have --only, because its members need the worker's network, which leads to all databases",
+        ));
     } else if needs_network && !grants.allow_network {
         return Err(Error::other(
             "the members of a sandboxed gang need --allow-network to reach each other; for a job of several Slurm nodes, the rule must allow it",
@@ -220,7 +224,11 @@ impl Access {
             sandbox.same_paths = mounts.same_paths(&label);
             sandbox.cluster = label.cluster;
         }
+        sandbox.limit_paths();
         sandbox.forwards = variables::forwards(&sandbox, &*identity.host);
+        if !sandbox.same_paths.is_empty() {
+            sandbox.authorities = identity.host.authorities();
+        }
         let mut system = None;
         if start.account.is_none() && sandbox.grants.rootfs.is_none() {
             sandbox.system = Some(system.insert(files.system().await?).view());
@@ -228,7 +236,12 @@ impl Access {
         if let Some(service) = &mut sandbox.service {
             service.check_socket = relay.check_path();
         }
-        variables::set(start, &sandbox, identity.host.database())?;
+        let database = sandbox.grants.databases().next();
+        variables::set(
+            start,
+            &sandbox,
+            database.unwrap_or(identity.host.database()),
+        )?;
         start.variables.extend(
             identity
                 .branch

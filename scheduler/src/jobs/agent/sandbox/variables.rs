@@ -98,6 +98,7 @@ pub fn set(start: &mut Start, sandbox: &Sandbox, database: &str) -> io::Result<(
     let mut stored: BTreeMap<String, String> =
         serde_json::from_str(start.environment.as_deref().unwrap_or("{}"))?;
     stored.retain(|name, _| !DROPPED.iter().any(|prefix| name.starts_with(prefix)));
+    stored.retain(|name, _| sandbox.grants.inherits(name));
     let defaults = [
         ("PGHOST", RUNTIME),
         ("PGPORT", "5432"),

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-use super::{BYTES_MAX, GraphTask, JobSpec, TaskSpec, read_text};
+use super::{Array, BYTES_MAX, GraphTask, JobSpec, TaskSpec, read_text};
 use variables::{Json, Spelt, Toml, Variables};
 
 /// The limit of `sched.submit`.
@@ -31,6 +31,7 @@ struct Entry<V> {
     command: Option<Words>,
     #[serde(alias = "depends_on")]
     after: Option<Words>,
+    array: Option<String>,
     cwd: Option<PathBuf>,
     env: Option<Variables<V>>,
     cpus: Option<u32>,
@@ -131,8 +132,8 @@ fn parse(text: &str, cwd: &Path) -> Result<JobSpec, String> {
 
 /// `text` is what `file` was read from.
 fn graph<V: Spelt>(file: &Entry<V>, text: &str, cwd: &Path) -> Result<JobSpec, String> {
-    if file.command.is_some() || file.after.is_some() {
-        return Err("command and after belong to a task, not to the top level".into());
+    if file.command.is_some() || file.after.is_some() || file.array.is_some() {
+        return Err("command, after and array belong to a task, not to the top level".into());
     }
     let tasks = &file.tasks.0;
     if !(1..=TASKS_MAX).contains(&tasks.len()) {
@@ -204,7 +205,13 @@ impl<V: Spelt> Entry<V> {
         if words.is_empty() || !self.tasks.0.is_empty() {
             return Err("a task has a command, and no tasks of its own".into());
         }
+        let array = self.array.as_deref().map(str::parse::<Array>).transpose();
+        let array = array.map_err(|problem| format!("array: {problem}"))?;
+        if array.as_ref().is_some_and(|array| array.throttle.is_some()) {
+            return Err("array: an array in a graph has no throttle".into());
+        }
         Ok(GraphTask {
+            array: array.map(|array| array.ranges).unwrap_or_default(),
             name: self.name().into(),
             after: self.after().to_vec(),
             task: TaskSpec {
@@ -374,6 +381,7 @@ mod tests {
             (task("a", "[]") + "cpu = 2", "unknown field `cpu`"),
             (task("a", "[]") + "memory = 4", "4GiB"),
             (task("a", "[]").replace("true", "a > b"), "no shell"),
+            (task("a", "[]") + "array = '1-4%2'", "no throttle"),
             (String::new(), "from 1 to 2000 tasks"),
         ] {
             let error = parsed(&text).unwrap_err();

@@ -54,7 +54,7 @@ pub struct TaskArgs {
     #[arg(long, value_name = "DURATION", value_parser = times::duration_or_zero)]
     pub grace: Option<Duration>,
     /// Run in a sandbox, with the system's directories, a private /tmp, your files at $DBOS_FILES
-    /// and the database. The next four options imply it
+    /// and the database. The next six options imply it
     #[arg(long)]
     pub sandbox: bool,
     #[command(flatten)]
@@ -62,6 +62,10 @@ pub struct TaskArgs {
     /// Take the sandbox's system directories from this directory of the worker
     #[arg(long, value_name = "DIR")]
     pub rootfs: Option<PathBuf>,
+    /// Give the sandbox only this directory of your files, such as . or /shop, or only this database, and
+    /// none of your variables. May be repeated
+    #[arg(long, value_name = "DIR|DATABASE")]
+    pub only: Vec<String>,
     /// The program and its arguments, after --. No shell reads them unless you name one
     #[arg(trailing_var_arg = true)]
     pub command: Vec<String>,
@@ -236,12 +240,12 @@ pub enum JobCommand {
     Retry {
         /// The job's id
         id: i64,
-        /// Only if inputs of an atomic job have changed; then also the tasks that read them, and
-        /// all that follow those
+        /// Run only the atomic tasks whose inputs have changed or whose outputs are gone, and the tasks
+        /// and jobs that follow them
         #[arg(long)]
         if_stale: bool,
     },
-    /// List the tables and files that an atomic job has read, and that have changed since
+    /// List the changed inputs and the lost outputs of an atomic job, and of the jobs before and after it
     Stale {
         /// The job's id
         id: i64,

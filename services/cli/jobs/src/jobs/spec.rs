@@ -8,9 +8,24 @@ use scheduler::jobs::spec::{
 
 use super::args::{BatchArgs, ServiceArgs, SubmitArgs, TaskArgs};
 
+/// An argument of `--only` names a database, unless it has a slash or is `.` or `..`.
+fn part(given: &str) -> Result<String> {
+    if !given.contains('/') && !matches!(given, "." | "..") {
+        return Ok(given.into());
+    }
+    // A path within the file system does not exist on this machine.
+    let path = std::fs::canonicalize(given).unwrap_or_else(|_| given.into());
+    directory(Some(&path))
+}
+
 impl TaskArgs {
     fn options(&self) -> Result<JobSpec> {
-        let grants = self.grants.with_root(self.rootfs.as_deref())?;
+        let mut grants = self.grants.with_root(self.rootfs.as_deref())?;
+        grants.only = self
+            .only
+            .iter()
+            .map(|given| part(given))
+            .collect::<Result<_>>()?;
         let is_sandboxed = self.sandbox
             || grants != Grants::default()
             || std::env::var_os("DBOS_SANDBOX").is_some();

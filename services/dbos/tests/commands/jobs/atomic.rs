@@ -85,6 +85,13 @@ fn only_the_tasks_that_a_change_reaches_run_again() {
 }
 
 #[test]
+fn lost_outputs_make_a_task_stale_and_its_own_pipeline_does_not() {
+    if has_fuse() {
+        Site::up(SMALL).play("stale_outputs");
+    }
+}
+
+#[test]
 fn a_consumer_commits_with_its_acknowledgement() {
     if has_fuse() {
         Site::up(SMALL).play("atomic_consumer");

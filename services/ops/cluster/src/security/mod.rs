@@ -20,7 +20,7 @@ mod setup;
 
 pub(crate) use authority::Authority;
 pub(crate) use enable::enable;
-pub use files::{ADMINISTRATOR, Credentials, expiry, issue_server, write_private};
+pub use files::{ADMINISTRATOR, Credentials, ROOTS, expiry, issue_server, write_private};
 pub(crate) use files::{adopt, authority, create, equip_node, renew_if_due};
 pub use rotation::{Issued, RELOAD, issue, rotate};
 pub(crate) use setup::set_up;

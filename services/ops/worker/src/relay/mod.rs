@@ -3,7 +3,7 @@
 //! A task connects to a Unix socket without a password. The relay reads its startup message, logs
 //! in as the task's owner, and then copies bytes in both directions. It adds `dbos.login_job` and
 //! `dbos.branch`, which the task cannot change. So provenance has the true job, and the task stays in
-//! its branch.
+//! its branch. For a task with `--only`, it admits only the named databases, and adds `dbos.confined`.
 //!
 //! The sandbox forwards the cluster's TCP addresses to the same socket, and the granted hosts too
 //! (`proxy`). Such a connection begins with its route.
@@ -21,13 +21,13 @@ use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use dbos_client::{Client, Login};
-use dbos_cluster::security::ADMINISTRATOR;
+use dbos_cluster::security::{ADMINISTRATOR, ROOTS};
 use dbos_cluster::{ClusterSpec, Target};
 use dbos_operation::{Result, Servers, program};
 use futures::future::BoxFuture;
 use pg_wire::startup::{self, Encryption, Hello, Opened};
 use scheduler::jobs::agent::TaskLogin;
-use scheduler::runner::{Host, Route, TASK_USER, Terms};
+use scheduler::runner::{Grants, Host, Route, TASK_USER, Terms};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::oneshot;
@@ -39,6 +39,7 @@ use upstream::{Credentials, Stream, Upstream};
 
 /// Of one attempt. A further connection waits until another has closed.
 const CONNECTIONS_MAX: usize = 128;
+const BRANCH: &str = "dbos.branch";
 const ROUTE_BYTES_MAX: usize = 512;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -98,7 +99,8 @@ impl Host for SandboxHost {
             host: self.clone(),
             login: terms.login,
             options: terms.options,
-            proxy: Proxy::new(self.clone(), terms.grants),
+            proxy: Proxy::new(self.clone(), terms.grants.clone()),
+            grants: terms.grants,
             servers: Mutex::default(),
         });
         Box::pin(async move {
@@ -154,6 +156,13 @@ impl Host for SandboxHost {
         addresses
     }
 
+    fn authorities(&self) -> Option<(PathBuf, String)> {
+        let spec = self.0.local.as_ref().filter(|spec| spec.secure)?;
+        let path = spec.tls_dir().join(ROOTS);
+        let text = std::fs::read_to_string(&path).ok()?;
+        Some((path, text))
+    }
+
     fn secrets(&self) -> Vec<PathBuf> {
         self.0.secrets.clone()
     }
@@ -168,6 +177,7 @@ struct Attempt {
     login: Option<TaskLogin>,
     /// A node takes the first value of each of these.
     options: String,
+    grants: Grants,
     /// The server of each open connection, by its pid.
     servers: Mutex<HashMap<i32, Login>>,
     proxy: Proxy,
@@ -233,6 +243,9 @@ impl Attempt {
                 .await;
             }
         };
+        if let Some(reason) = self.beyond_limits(&hello) {
+            return refuse(task, sqlstate::INSUFFICIENT_PRIVILEGE, &reason).await;
+        }
         let role = Some(&*hello.user).filter(|user| is_node && *user != TASK_USER);
         let (server, mut upstream) = match self.log_in(&hello, role).await {
             Ok(connected) => connected,
@@ -287,6 +300,33 @@ impl Attempt {
         }
     }
 
+    /// Why a task with `--only` may not have this connection.
+    fn beyond_limits(&self, hello: &Hello) -> Option<String> {
+        let database = hello.database.as_deref().unwrap_or(self.host.database());
+        let mut settings = hello.options.iter().chain(&hello.parameters);
+        if !self.grants.is_limited() {
+            None
+        } else if !self.grants.databases().any(|own| own == database) {
+            Some(format!(
+                "the job's --only does not name the database \"{database}\""
+            ))
+        } else {
+            // The node refuses a second branch.
+            let chooses_branch = settings.any(|(name, _)| name.eq_ignore_ascii_case(BRANCH))
+                && !self.options.contains(BRANCH);
+            chooses_branch.then(|| "a job with --only cannot choose a branch".into())
+        }
+    }
+
+    async fn is_role(&self, name: &str) -> io::Result<bool> {
+        if name == ADMINISTRATOR {
+            return Ok(true);
+        }
+        let sql = "SELECT 1 FROM pg_roles WHERE rolname::text = $1";
+        let found = self.host.0.client.read_all(sql, &[&name]).await;
+        Ok(!found.map_err(Error::other)?.is_empty())
+    }
+
     /// Tries the worker's own servers, and then the other nodes. The server refuses a `role` that the
     /// task may not assume.
     async fn log_in(&self, hello: &Hello, mut role: Option<&str>) -> io::Result<(Login, Upstream)> {
@@ -295,10 +335,16 @@ impl Attempt {
         // A cluster without logins also admits users that are no role.
         if credentials.user == ADMINISTRATOR
             && !shared.logins[0].has_credentials()
-            && let Some(user) = role.take()
+            && let Some(user) = role
+            && !self.is_role(user).await?
         {
-            credentials.user = user.into();
+            (credentials.user, role) = (user.into(), None);
         }
+        let role = if self.grants.is_limited() {
+            Some(("dbos.confined", role.unwrap_or_default()))
+        } else {
+            role.map(|role| ("role", role))
+        };
         let topology = shared.client.topology();
         let nodes = topology
             .nodes
@@ -344,10 +390,11 @@ async fn read_route(task: &mut UnixStream, input: &mut BytesMut) -> io::Result<R
     Ok(serde_json::from_slice(&input.split())?)
 }
 
-/// The relay's `own` and then all settings of the client, as the startup parameter `options`.
-fn options(hello: &Hello, own: &str, role: Option<&str>) -> String {
+/// The relay's `own`, the setting that names the role, and then all settings of the client, as the startup
+/// parameter `options`.
+fn options(hello: &Hello, own: &str, role: Option<(&str, &str)>) -> String {
     let mut options = own.to_owned();
-    let role = role.map(|role| ("role".to_owned(), role.to_owned()));
+    let role = role.map(|(name, role)| (name.to_owned(), role.to_owned()));
     for (name, value) in role.iter().chain(&hello.options).chain(&hello.parameters) {
         options += " -c ";
         for letter in format!("{name}={value}").chars() {

@@ -33,7 +33,7 @@ pub use merge::{
     Conflict, check, conflicts, discard, guard, merge, replace, stale_reads, take_changes,
     visit_delta,
 };
-pub use reads::{digest, hide_personal_keys, reads_of};
+pub use reads::{digest, hide_personal_keys, reads_of, row_hash};
 pub use rules::Rules;
 
 /// The branch of a transaction. None on the trunk.
@@ -42,9 +42,9 @@ pub fn branch_of(env: &TxnEnv) -> Option<Branch> {
     env.context.as_ref()?.branch
 }
 
-/// 0A000 in a branch. `what` completes "cannot ...".
+/// 0A000 in a branch, and 42501 for a confined connection. `what` completes "cannot ...".
 pub fn require_trunk(env: &TxnEnv, what: &str) -> Result<()> {
-    branch_of(env).map_or(Ok(()), |_| Err(refused(what)))
+    branch_of(env).map_or_else(|| env.require_unconfined(what), |_| Err(refused(what)))
 }
 
 /// True unless both the connection and the plan are on the trunk.

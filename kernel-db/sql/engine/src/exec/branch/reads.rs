@@ -1,6 +1,6 @@
 //! What a branch has read, and digests that tell later whether it has changed.
 
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::catalog::{Catalog, Table};
 use crate::exec::keys;
@@ -53,24 +53,29 @@ pub(super) fn slot_of(table: &Table, span: &Span) -> Option<Slot> {
     is_row.then(|| keys::slot_of_key(table, &span.bounds(table.id).0))?
 }
 
-/// A hash of the rows and index entries in the spans. None if the table has lost such an index.
+/// What a row adds to a digest. `key` lacks the storage id.
+pub fn row_hash(key: &[u8], row: &[u8]) -> i64 {
+    xxh3_64_with_seed(row, xxh3_64(key)).cast_signed()
+}
+
+/// The sum of the hashes of the spans' rows and index entries. None if the table has lost such an index.
 pub fn digest(
     table: &Table,
     reads: &TableReads,
     store: &mut dyn Store,
     budget: &mut Budget,
 ) -> Result<Option<i64>> {
-    let mut hash = Xxh3::new();
+    let mut sum = 0_i64;
     for span in &reads.spans {
         let mut pages = Pages::new(span.bounds(table.id), slot_of(table, span));
         while let Some(page) = pages.next(store)? {
             budget.step(page.len() as u64)?;
             for (key, row) in page {
                 // The storage id and the stamp of an index entry may change while the rows stay.
-                hash.update(&key[4..]);
-                hash.update(if span.is_of_rows() { &row } else { &[] });
+                let row = if span.is_of_rows() { &row[..] } else { &[] };
+                sum = sum.wrapping_add(row_hash(&key[4..], row));
             }
         }
     }
-    Ok(has_indexes(table, reads).then(|| hash.digest().cast_signed()))
+    Ok(has_indexes(table, reads).then_some(sum))
 }
