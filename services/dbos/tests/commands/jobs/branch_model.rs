@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use testkit::wait_until;
+
 use super::Site;
 use super::branches::generator;
 
@@ -16,6 +18,8 @@ const TABLES: &str = "SELECT 'table ' || relname, substr(attname, 2) \
 /// The same from a view that is slow after each change of the catalog.
 const STANDARD_TABLES: &str = "SELECT 'table ' || table_name, substr(column_name, 2) \
     FROM information_schema.columns WHERE table_schema = 'made'";
+const RUNNING: &str = "SELECT pid FROM pg_stat_activity \
+    WHERE state = 'active' AND query ~ 'dbos_(merge|replace)_branch' AND pid <> pg_backend_pid()";
 
 /// Each write stores a new number, so equal values mean that no write has come between them.
 type State = BTreeMap<String, u64>;
@@ -152,7 +156,11 @@ impl Model {
         };
         self.site
             .sh(&format!("dbos {command} & sleep {delay}; {kill}; true"));
-        // This waits for a merge that is still running, because it fences the branch too.
+        // A node goes on with the statement of a killed command, and may run it again after a lock conflict.
+        wait_until("the command's statement has ended", || {
+            self.sql("", RUNNING).is_empty()
+        });
+        // This waits for a commit that is still running, because it fences the branch too.
         self.site.run(&format!("branch merge {name} --dry-run"));
         let has_succeeded = self.stamp(name) != before;
         assert!(may_succeed || !has_succeeded, "{command}");
