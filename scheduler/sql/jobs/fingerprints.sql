@@ -39,7 +39,8 @@ $$;
 
 -- The entries of these directories that the job and its followers have written. first is an entry's
 -- fingerprint before their first write, and last that after their last one, which last_job_id has made.
--- replaced has those before each of their writes since anybody else's, with '' for none.
+-- replaced has the fingerprint before each of their writes, with '' for a missing entry. It leaves out the
+-- writes before the last change by a user or by another job.
 CREATE OR REPLACE FUNCTION sched.written_entries(in_pool int4, in_proof uuid, in_job_id int8, in_folders text[])
 RETURNS TABLE (owner text, folder text, entry text, first text, last text, last_job_id int8, replaced text[])
 LANGUAGE plpgsql AS $$

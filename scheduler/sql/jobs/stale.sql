@@ -29,7 +29,7 @@ BEGIN
         SELECT w.* FROM (SELECT DISTINCT j, d.table_oid FROM unnest(jobs) j, differing d) x
         JOIN sched.written w ON w.pool = in_pool AND w.job_id = x.j AND w.table_oid = x.table_oid
     ), explained AS (
-        -- Beyond this size, a task whose rows differ is stale, whoever has written them.
+        -- Beyond this size, a task whose rows differ is stale, also if its siblings have written them.
         SELECT d.task_index, d.table_oid, sum(c.change) AS difference FROM differing d
         JOIN writer w ON w.table_oid = d.table_oid AND w.written_at > d.started_at
             AND (w.job_id, w.task_index, w.attempt) <> (in_job_id, d.task_index, d.attempt)
@@ -53,10 +53,10 @@ DECLARE
     -- Each row costs a lookup, and has about 25 bytes in its record.
     one_in int8 := (SELECT 1 + coalesce(sum(length(w.writes)), 0) / 2500000 FROM sched.written w
                     WHERE w.pool = in_pool AND w.job_id = in_job_id AND w.table_oid > 0);
-    own    record;
+    output record;
     later  record;
 BEGIN
-    FOR own IN SELECT w.task_index, w.name, w.table_oid, w.writes, w.written_at FROM sched.written w
+    FOR output IN SELECT w.task_index, w.name, w.table_oid, w.writes, w.written_at FROM sched.written w
                JOIN sched.task t ON t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = w.task_index
                    AND t.attempts = w.attempt AND t.state = 'succeeded'
                CROSS JOIN LATERAL dbos_lacks_rows(w.table_oid::oid, w.writes, '{}'::bytea[], one_in) AS l (lacks)
@@ -64,9 +64,9 @@ BEGIN
     LOOP
         SELECT coalesce(array_agg(w.writes), '{}') AS writes, array_agg(DISTINCT w.job_id) AS jobs INTO later
         FROM sched.written w WHERE w.pool = in_pool AND w.job_id = ANY (jobs)
-            AND w.table_oid = own.table_oid AND w.has_deleted AND w.written_at > own.written_at;
-        RETURN QUERY SELECT own.task_index, own.name, c
-        FROM dbos_lacks_rows(own.table_oid::oid, own.writes, later.writes, one_in) AS l (lacks)
+            AND w.table_oid = output.table_oid AND w.has_deleted AND w.written_at > output.written_at;
+        RETURN QUERY SELECT output.task_index, output.name, c
+        FROM dbos_lacks_rows(output.table_oid::oid, output.writes, later.writes, one_in) AS l (lacks)
         CROSS JOIN LATERAL unnest(CASE WHEN l.lacks THEN ARRAY[NULL::int8] ELSE later.jobs END) c;
     END LOOP;
 END

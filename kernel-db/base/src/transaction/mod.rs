@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::context::Context;
+use crate::context::{CONFINED, Context};
 use crate::error::{Error, Restart, Result};
 use crate::lock_timeout::LockTimeout;
 use crate::overtime::Overtime;
@@ -283,7 +283,7 @@ impl TxnEnv {
     /// 42501 for a connection that must stay within its database. `what` completes "cannot ...".
     pub fn require_unconfined(&self, what: &str) -> Result<()> {
         let context = self.context.as_ref();
-        if context.is_none_or(|own| own.setting(crate::context::CONFINED).is_none()) {
+        if context.is_none_or(|context| context.setting(CONFINED).is_none()) {
             return Ok(());
         }
         let message = format!("a confined connection cannot {what}");

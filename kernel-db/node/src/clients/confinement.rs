@@ -17,14 +17,14 @@ pub fn role<'a>(
     wanted: &str,
     database: &Database,
 ) -> Result<&'a Arc<Role>> {
-    let own = login.map_or(BOOTSTRAP_ROLE, |role| role.meta.oid);
+    let login_oid = login.map_or(BOOTSTRAP_ROLE, |role| role.meta.oid);
     let usual = login.and_then(|role| role.settings.get(ROLE));
     let name = Some(wanted).filter(|name| !name.is_empty());
     let mut oid = match name.or(usual.map(String::as_str)) {
         Some(name) => catalog.existing_role(name)?.meta.oid,
-        None => own,
+        None => login_oid,
     };
-    if !catalog.is_member(own, oid) {
+    if !catalog.is_member(login_oid, oid) {
         return Err(denied(format!(
             "permission denied to set role \"{wanted}\""
         )));

@@ -98,7 +98,9 @@ impl Logins {
         let mut admission = self.admit(&login)?;
         if let Some(name) = branch {
             let context = &mut admission.context;
-            let (catalog, mut actor) = (self.schema.catalog(), Actor::of(context));
+            let catalog = self.schema.catalog();
+            let mut actor = Actor::of(context);
+            // The branch belongs to the worker's login, and not to the role that has replaced it.
             if login.confinement.is_some() {
                 actor.login = catalog.role(&login.user).map_or(0, |role| role.meta.oid);
                 actor.session = None;

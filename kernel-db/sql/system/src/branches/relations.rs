@@ -129,7 +129,8 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
         )
     }),
     ("dbos_digest_change", |given| {
-        let (args, columns) = ([Bytea, Bytea], [("dbos_digest_change", Int8)]);
+        let args = [Bytea, Bytea];
+        let columns = [("dbos_digest_change", Int8)];
         function(
             "dbos_digest_change",
             (&args, given),
@@ -138,10 +139,8 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
         )
     }),
     ("dbos_lacks_rows", |given| {
-        let (args, columns) = (
-            [Oid, Bytea, Bytea.array_of(), Int8],
-            [("dbos_lacks_rows", Bool)],
-        );
+        let args = [Oid, Bytea, Bytea.array_of(), Int8];
+        let columns = [("dbos_lacks_rows", Bool)];
         function(
             "dbos_lacks_rows",
             (&args, given),

@@ -2,7 +2,7 @@
 //!
 //! The record of a table has the key of each written row, and how the write changes a digest
 //! ([`branch::digest`]). A digest is a sum, so a caller can add the changes of later writers to it. If the
-//! result is the present digest, then nobody else has changed the rows.
+//! result is the present digest, then no other transaction has changed the rows.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -49,9 +49,10 @@ struct WrittenRow {
 
 impl TableWrites {
     fn of(table: &Table, opened: &mut Opened, ctx: &mut ExecCtx<'_>) -> Result<Self> {
-        let own = opened.record.branch;
-        let mut changes = Changes::of_table(own, own.users_lane(), table.id);
-        let (mut writes, mut bytes) = (Self::default(), 0);
+        let branch = opened.record.branch;
+        let mut changes = Changes::of_table(branch, branch.users_lane(), table.id);
+        let mut writes = Self::default();
+        let mut bytes = 0;
         while let Some(page) = changes.next(&mut *opened.store)? {
             ctx.env.budget.step(page.len() as u64)?;
             for change in page {
@@ -106,7 +107,8 @@ pub(super) fn of_branch(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) 
     super::require_superuser(ctx)?;
     ctx.env.budget.earn_time();
     let mut opened = Opened::new(&args[0], ctx)?;
-    let (catalog, base) = (opened.catalog(ctx), Arc::clone(&opened.base));
+    let catalog = opened.catalog(ctx);
+    let base = Arc::clone(&opened.base);
     let mut rows = Vec::new();
     for table in branch::changed_tables(opened.record.branch, &catalog, &base, &mut *opened.store)?
     {

@@ -102,12 +102,13 @@ pub async fn list(jobs: &Jobs, id: i64, as_json: bool) -> Result<()> {
 impl Stage {
     /// The tasks that run again if the jobs in `planned` do. None for all, because the job follows one of them.
     fn tasks(&self, planned: &BTreeSet<i64>) -> Option<BTreeSet<i64>> {
-        let counts = |own: &&Difference| own.consumer.is_none_or(|id| planned.contains(&id));
+        let counts =
+            |difference: &&Difference| difference.consumer.is_none_or(|id| planned.contains(&id));
         let indexes = self
             .differences
             .iter()
             .filter(counts)
-            .map(|own| own.task_index);
+            .map(|difference| difference.task_index);
         let follows = self.after.iter().any(|id| planned.contains(id));
         (!follows).then(|| indexes.collect())
     }
@@ -137,12 +138,12 @@ pub async fn retry(jobs: &Jobs, id: i64, as_json: bool) -> Result<()> {
         .map_err(failure)?;
     let ids = plan.iter().filter_map(|job| job["job_id"].as_i64());
     let reruns = Vec::from_iter(ids.zip(counts).filter(|(_, tasks)| *tasks > 0));
-    let own = reruns.iter().find(|rerun| rerun.0 == id);
+    let of_job = reruns.iter().find(|(job_id, _)| *job_id == id);
+    let tasks = of_job.map_or(0, |(_, tasks)| *tasks);
     let all = reruns
         .iter()
         .map(|(id, tasks)| json!({"job_id": id, "tasks": tasks}));
-    let result =
-        json!({"job_id": id, "tasks": own.map_or(0, |own| own.1), "jobs": Vec::from_iter(all)});
+    let result = json!({"job_id": id, "tasks": tasks, "jobs": Vec::from_iter(all)});
     if as_json || reruns.is_empty() {
         report(as_json, result, format!("no input of job {id} has changed"));
         return Ok(());

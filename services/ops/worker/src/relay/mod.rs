@@ -306,7 +306,7 @@ impl Attempt {
         let mut settings = hello.options.iter().chain(&hello.parameters);
         if !self.grants.is_limited() {
             None
-        } else if !self.grants.databases().any(|own| own == database) {
+        } else if !self.grants.databases().any(|name| name == database) {
             Some(format!(
                 "the job's --only does not name the database \"{database}\""
             ))
