@@ -1,4 +1,5 @@
--- What a merged attempt of an atomic task has written to one directory or table. See jobs/stale.sql.
+-- What a merged attempt of an atomic task has written to one directory or table, in parts of
+-- bounded size. See jobs/stale.sql.
 CREATE TABLE IF NOT EXISTS sched.written (
     pool        int4        NOT NULL,
     job_id      int8        NOT NULL,
@@ -7,11 +8,14 @@ CREATE TABLE IF NOT EXISTS sched.written (
     user_name   text        NOT NULL,  -- whose tree has the directory; empty for a table
     task_index  int8        NOT NULL,
     attempt     int4        NOT NULL,
+    part        int4        NOT NULL,
     written_at  timestamptz NOT NULL,
     entries     jsonb,                 -- by name, the fingerprints before and after
-    writes      bytea,                 -- from dbos_branch_writes
+    writes      bytea,                 -- this and the rest: from dbos_branch_writes
     has_deleted bool,
-    PRIMARY KEY (pool, job_id, table_oid, name, user_name, task_index, attempt)
+    lowest_key  bytea,
+    highest_key bytea,
+    PRIMARY KEY (pool, job_id, table_oid, name, user_name, task_index, attempt, part)
 );
 
 -- The dependencies that an atomic job's reruns follow. Unlike those of sched.dependency, they stay

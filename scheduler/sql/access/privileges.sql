@@ -27,7 +27,8 @@ SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_
 SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
                                  'stored_inputs', 'rerun_tasks', 'control', 'allocation',
                                  'gate_submit', 'gate_cancel', 'gate_retry', 'gate_service',
-                                 'gate_schedule', 'has_reads', 'store_outputs', 'written_entries']);
+                                 'gate_schedule', 'has_reads', 'store_outputs', 'store_file_outputs',
+                                 'written_entries']);
 
 -- Opens these procedures to all roles, and closes the others. Once the rules are installed, a
 -- procedure that an administrator has closed stays closed. So does one that an earlier version has
@@ -52,7 +53,8 @@ DECLARE
         'store_file_inputs', 'stored_inputs', 'rerun_tasks', 'listings', 'file_inputs',
         'control', 'allocation', 'search_bytes', 'search_stream', 'fold_case', 'output_terms',
         'why_over_quota', 'quota_key', 'present_name', 'require_readable', 'heard_at', 'lease_end',
-        'entry_fingerprint', 'has_reads', 'owns', 'store_outputs', 'file_outputs', 'written_entries',
+        'entry_fingerprint', 'has_reads', 'owns', 'store_outputs', 'store_file_outputs', 'file_outputs',
+        'written_entries',
         'is_bytecode', 'content_digest', 'relatives', 'differences'];
     is_first bool := NOT EXISTS (SELECT FROM pg_proc WHERE oid = 'sched.sync'::regproc
                                  AND strpos(proacl::text, 'dbos_worker=') > 0);

@@ -97,12 +97,12 @@ BEGIN
     IF FOUND THEN
         RETURN true;
     END IF;
-    FOR old IN SELECT w.table_oid, w.name, w.user_name, w.task_index, w.attempt FROM sched.written w
-               WHERE w.pool = in_pool AND w.job_id = in_job_id LIMIT 500
+    FOR old IN SELECT w.table_oid, w.name, w.user_name, w.task_index, w.attempt, w.part FROM sched.written w
+               WHERE w.pool = in_pool AND w.job_id = in_job_id LIMIT 100
     LOOP
         DELETE FROM sched.written w WHERE w.pool = in_pool AND w.job_id = in_job_id
             AND w.table_oid = old.table_oid AND w.name = old.name AND w.user_name = old.user_name
-            AND w.task_index = old.task_index AND w.attempt = old.attempt;
+            AND w.task_index = old.task_index AND w.attempt = old.attempt AND w.part = old.part;
     END LOOP;
     IF FOUND THEN
         RETURN true;

@@ -4,25 +4,21 @@
 -- the fingerprint of the attempt's end, so the task's own writes do not make it stale. Paths are
 -- resolved with the caller's rights. The procedures with in_proof need an administrator's.
 
--- Stores the writes to users' tables, and in_folders, which is a list of [user, path, entries]. Returns
--- the fingerprints with a digest that the job's first task has stored, because tasks often share inputs.
+-- Stores the writes to users' tables. Returns the fingerprints with a digest that the job's first task
+-- has stored, because tasks often share inputs.
 CREATE OR REPLACE FUNCTION sched.store_outputs(
-    in_pool int4, in_proof uuid, in_job_id int8, in_task_index int8, in_attempt int4, in_folders jsonb)
+    in_pool int4, in_proof uuid, in_job_id int8, in_task_index int8, in_attempt int4)
 RETURNS text[] LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := clock_timestamp();
 BEGIN
     PERFORM sched.authorize(in_pool, in_proof, in_job_id);
     PERFORM sched.require(current_setting('dbos.branch') <> '', 'outputs are recorded in a branch');
-    INSERT INTO sched.written (pool, job_id, table_oid, name, user_name, task_index, attempt, written_at,
-                               entries, writes, has_deleted)
-    SELECT in_pool, in_job_id, w.table_oid::int8, w.table_name, '', in_task_index, in_attempt, at_time,
-           NULL, w.writes, w.has_deleted
-    FROM dbos_branch_writes(current_setting('dbos.branch')) w
-    UNION ALL
-    SELECT in_pool, in_job_id, 0, e ->> 1, e ->> 0, in_task_index, in_attempt, at_time, e -> 2, NULL, NULL
-    FROM jsonb_array_elements(in_folders) e
-    ON CONFLICT DO NOTHING;
+    INSERT INTO sched.written (pool, job_id, table_oid, name, user_name, task_index, attempt, part, written_at,
+                               writes, has_deleted, lowest_key, highest_key)
+    SELECT in_pool, in_job_id, w.table_oid::int8, w.table_name, '', in_task_index, in_attempt, w.part, at_time,
+           w.writes, w.has_deleted, w.lowest_key, w.highest_key
+    FROM dbos_branch_writes(current_setting('dbos.branch')) w ON CONFLICT DO NOTHING;
     RETURN ARRAY(
         SELECT i.fingerprint FROM sched.input i
         WHERE i.pool = in_pool AND i.job_id = in_job_id AND i.kind = 'file' AND strpos(i.fingerprint, ':') > 0
@@ -33,10 +29,25 @@ EXCEPTION WHEN feature_not_supported THEN
 END
 $$;
 
--- The last argument of sched.store_outputs, with the first 10000 entries that the branch has changed.
-CREATE OR REPLACE FUNCTION sched.file_outputs() RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+-- in_folders is a list of [user, path, entries].
+CREATE OR REPLACE FUNCTION sched.store_file_outputs(
+    in_pool int4, in_proof uuid, in_job_id int8, in_task_index int8, in_attempt int4, in_part int4, in_folders jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    RETURN (
+    PERFORM sched.authorize(in_pool, in_proof, in_job_id);
+    PERFORM sched.require(current_setting('dbos.branch') <> '', 'outputs are recorded in a branch');
+    INSERT INTO sched.written (pool, job_id, table_oid, name, user_name, task_index, attempt, part, written_at, entries)
+    SELECT in_pool, in_job_id, 0, e ->> 1, e ->> 0, in_task_index, in_attempt, in_part, clock_timestamp(), e -> 2
+    FROM jsonb_array_elements(in_folders) e ON CONFLICT DO NOTHING;
+EXCEPTION WHEN feature_not_supported THEN
+    NULL;  -- As in sched.store_outputs.
+END
+$$;
+
+-- The last arguments of sched.store_file_outputs. Each row has 2000 entries that the branch has changed.
+CREATE OR REPLACE FUNCTION sched.file_outputs() RETURNS TABLE (part int4, folders jsonb) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
         WITH changed AS (
             SELECT k ->> 'user_name' AS owner, k ->> 'parent' AS folder, k ->> 'name' AS entry,
                    sched.entry_fingerprint((o ->> 'kind')::int4, (o ->> 'file_id')::int8,
@@ -46,12 +57,15 @@ BEGIN
             FROM (SELECT x.old_row AS o, x.new_row AS n, coalesce(x.old_row, x.new_row) AS k
                   FROM dbos_branch.rows_of(current_setting('dbos.branch'), 'public.directory') x) d
         ), counted AS (
-            SELECT * FROM changed c WHERE c.old IS DISTINCT FROM c.new AND starts_with(c.folder, '/')
-                AND NOT sched.is_bytecode(c.folder || '/' || c.entry) LIMIT 10000
+            SELECT c.*, (row_number() OVER () / 2000)::int4 AS batch FROM changed c
+            WHERE c.old IS DISTINCT FROM c.new AND starts_with(c.folder, '/')
+              AND NOT sched.is_bytecode(c.folder || '/' || c.entry)
         )
-        SELECT jsonb_agg(f.output) FROM (
-            SELECT jsonb_build_array(c.owner, c.folder, jsonb_object_agg(c.entry, jsonb_build_array(c.old, c.new)))
-            FROM counted c GROUP BY c.owner, c.folder) AS f (output));
+        SELECT f.batch, jsonb_agg(f.output) FROM (
+            SELECT c.batch,
+                   jsonb_build_array(c.owner, c.folder, jsonb_object_agg(c.entry, jsonb_build_array(c.old, c.new)))
+            FROM counted c GROUP BY c.batch, c.owner, c.folder) AS f (batch, output)
+        GROUP BY f.batch;
 END
 $$;
 
@@ -213,6 +227,7 @@ DECLARE
     has_files bool;
     known     text[];
     inputs    jsonb;
+    output    record;
 BEGIN
     PERFORM dbos_skip_reads();
     SELECT array_agg(x.home) FILTER (WHERE x.inode IS NOT NULL), array_agg(x.inode) FILTER (WHERE x.inode IS NOT NULL),
@@ -220,8 +235,13 @@ BEGIN
     INTO homes, inodes, entries
     FROM sched.store_table_inputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index, in_attempt) x;
     has_files := in_mount -> 'paths' <> '{}' OR inodes IS NOT NULL OR entries IS NOT NULL;
-    known := sched.store_outputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index, in_attempt,
-                                 CASE WHEN has_files THEN sched.file_outputs() END);
+    known := sched.store_outputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index, in_attempt);
+    IF has_files THEN
+        FOR output IN SELECT * FROM sched.file_outputs() LOOP
+            PERFORM sched.store_file_outputs(in_pool, sched.proof(in_pool), in_job_id, in_task_index, in_attempt,
+                                             output.part, output.folders);
+        END LOOP;
+    END IF;
     IF in_mount -> 'paths' = 'null' THEN
         inputs := '[["unknown", "the task has used too many paths"]]';
     ELSIF has_files THEN

@@ -49,26 +49,29 @@ $$;
 CREATE OR REPLACE FUNCTION sched.lost_rows(in_pool int4, in_job_id int8)
 RETURNS TABLE (task_index int8, name text, consumer int8) LANGUAGE plpgsql AS $$
 DECLARE
-    jobs   int8[] := sched.relatives(in_pool, ARRAY[in_job_id], true);
-    -- Each row costs a lookup, and has about 25 bytes in its record.
-    one_in int8 := (SELECT 1 + coalesce(sum(length(w.writes)), 0) / 2500000 FROM sched.written w
-                    WHERE w.pool = in_pool AND w.job_id = in_job_id AND w.table_oid > 0);
-    output record;
-    later  record;
+    jobs int8[] := sched.relatives(in_pool, ARRAY[in_job_id], true);
 BEGIN
-    FOR output IN SELECT w.task_index, w.name, w.table_oid, w.writes, w.written_at FROM sched.written w
-               JOIN sched.task t ON t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = w.task_index
-                   AND t.attempts = w.attempt AND t.state = 'succeeded'
-               CROSS JOIN LATERAL dbos_lacks_rows(w.table_oid::oid, w.writes, '{}'::bytea[], one_in) AS l (lacks)
-               WHERE w.pool = in_pool AND w.job_id = in_job_id AND w.table_oid > 0 AND l.lacks
-    LOOP
-        SELECT coalesce(array_agg(w.writes), '{}') AS writes, array_agg(DISTINCT w.job_id) AS jobs INTO later
-        FROM sched.written w WHERE w.pool = in_pool AND w.job_id = ANY (jobs)
-            AND w.table_oid = output.table_oid AND w.has_deleted AND w.written_at > output.written_at;
-        RETURN QUERY SELECT output.task_index, output.name, c
-        FROM dbos_lacks_rows(output.table_oid::oid, output.writes, later.writes, one_in) AS l (lacks)
-        CROSS JOIN LATERAL unnest(CASE WHEN l.lacks THEN ARRAY[NULL::int8] ELSE later.jobs END) c;
-    END LOOP;
+    RETURN QUERY
+    WITH lacking AS MATERIALIZED (
+        SELECT w.task_index, w.name, w.table_oid, w.part, w.writes, w.written_at, w.lowest_key, w.highest_key
+        FROM sched.written w
+        JOIN sched.task t ON t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = w.task_index
+            AND t.attempts = w.attempt AND t.state = 'succeeded'
+        CROSS JOIN LATERAL dbos_lacks_rows(w.table_oid::oid, w.writes, '{}'::bytea[]) AS l (lacks)
+        WHERE w.pool = in_pool AND w.job_id = in_job_id AND w.table_oid > 0 AND l.lacks
+    ), deleting AS MATERIALIZED (
+        SELECT w.job_id, w.table_oid, w.writes, w.written_at, w.lowest_key, w.highest_key
+        FROM (SELECT DISTINCT j, o.table_oid FROM unnest(jobs) j, lacking o) x
+        JOIN sched.written w ON w.pool = in_pool AND w.job_id = x.j AND w.table_oid = x.table_oid
+        WHERE w.has_deleted
+    )
+    SELECT DISTINCT o.task_index, o.name, c FROM lacking o
+    CROSS JOIN LATERAL (
+        SELECT coalesce(array_agg(d.writes), '{}') AS writes, array_agg(DISTINCT d.job_id) AS jobs FROM deleting d
+        WHERE d.table_oid = o.table_oid AND d.written_at > o.written_at
+          AND d.lowest_key <= o.highest_key AND d.highest_key >= o.lowest_key) later
+    CROSS JOIN LATERAL dbos_lacks_rows(o.table_oid::oid, o.writes, later.writes) AS l (lacks)
+    CROSS JOIN LATERAL unnest(CASE WHEN l.lacks THEN ARRAY[NULL::int8] ELSE later.jobs END) c;
 END
 $$;
 
@@ -138,7 +141,7 @@ BEGIN
         FROM path p LEFT JOIN public.fs_user u ON u.user_name = p.owner
         LEFT JOIN public.directory d
             ON d.home = u.home AND d.user_name = p.owner AND d.parent = p.folder AND d.name = p.entry
-        LEFT JOIN sched.written_entries(in_pool, for_entries, in_job_id, ARRAY(SELECT x.folder FROM path x)) w
+        LEFT JOIN sched.written_entries(in_pool, for_entries, in_job_id, ARRAY(SELECT DISTINCT x.folder FROM path x)) w
             ON w.owner = p.owner AND w.folder = p.folder AND w.entry = p.entry
     ), rewritten AS (
         SELECT x.*, sum(greatest(x.size, 65536)) OVER (ORDER BY x.size ROWS UNBOUNDED PRECEDING) AS bytes

@@ -2,13 +2,17 @@
 
 use bytes::Bytes;
 
-use super::{Branch, Lane, Space, Writer, damaged, row_of, successor, trunk_key};
+use super::{
+    Branch, Command, Lane, Space, Writer, damaged, row_of, successor, table_of, trunk_key,
+};
 use crate::error::Result;
 use crate::transaction::{Purpose, Scan, Slot, Store};
 
 const FIRST_PAGE_ROWS: usize = 16;
 const PAGE_ROWS_MAX: usize = 2048;
 const PAGE_BYTES: usize = 4 << 20;
+/// A scan of the base costs about as much as so many lookups.
+const SCANNED_KEYS_MIN: usize = 16;
 
 type Row = (Bytes, Bytes);
 
@@ -132,13 +136,18 @@ impl Changes {
         }
         let slot = self.ranges.last().and_then(|pages| pages.slot);
         let (mut changes, mut bytes) = (Vec::new(), 0);
+        let new_rows = self.new_rows(slot, store)?;
         // A tombstone is small, but its row in the base may be large.
         while bytes < PAGE_BYTES
             && let Some((key, value)) = self.waiting.next()
         {
             // A slice would keep the whole page in memory.
             let key = Bytes::copy_from_slice(&trunk_key(&key));
-            let base = store.get_for(Purpose::Base(self.branch), &key, slot)?;
+            let base = if changes.len() < new_rows {
+                None
+            } else {
+                store.get_for(Purpose::Base(self.branch), &key, slot)?
+            };
             bytes += base.as_ref().map_or(0, Bytes::len);
             let (writer, row) = (Writer::of(&value).ok_or_else(damaged)?, row_of(value));
             changes.push(Change {
@@ -150,5 +159,25 @@ impl Changes {
             });
         }
         Ok(Some(changes))
+    }
+
+    /// How many of the first waiting rows are certainly missing in the base.
+    fn new_rows(&self, slot: Option<Slot>, store: &mut dyn Store) -> Result<usize> {
+        let rows = self.waiting.as_slice();
+        let first = trunk_key(&rows[0].0);
+        let is_insert = |(key, value): &&Row| {
+            Writer::of(value).is_some_and(|writer| writer.command == Command::Insert)
+                && table_of(&trunk_key(key)) == table_of(&first)
+        };
+        let inserts = &rows[..rows.iter().take_while(is_insert).count()];
+        if inserts.len() < SCANNED_KEYS_MIN {
+            return Ok(0);
+        }
+        let end = successor(&trunk_key(&inserts[inserts.len() - 1].0));
+        let mut found = Vec::new();
+        let scan = Scan::forward(&first, &end, 1, slot);
+        store.scan_for(Purpose::Base(self.branch), scan, &mut found)?;
+        let limit = found.first().map_or(&end[..], |(key, _)| key);
+        Ok(inserts.partition_point(|(key, _)| trunk_key(key) < limit))
     }
 }

@@ -55,6 +55,7 @@ pub struct ReadLog {
     tables: Mutex<BTreeMap<(u32, bool), Spans>>,
     /// This process knows that the branch has the mark [`super::registry::Mark::Locks`].
     pub is_marked: AtomicBool,
+    pub(super) base_ends: super::store::BaseEnds,
 }
 
 impl Span {

@@ -3,6 +3,7 @@
 //! All locks, leases and waits are on the delta's keys, whether or not they have a row. The base
 //! never changes, so it needs none.
 
+mod base_ends;
 mod rows;
 mod scans;
 
@@ -15,6 +16,7 @@ use super::reads::ReadLog;
 use super::{Branch, Lane, Mode, Modes, Writer, table_of};
 use crate::error::{Error, Result};
 use crate::transaction::{Purpose, Slot, Store};
+pub(super) use base_ends::BaseEnds;
 
 /// See the module's documentation.
 pub struct BranchStore<'a> {
@@ -35,6 +37,7 @@ pub struct BranchStore<'a> {
     reads_present: bool,
     /// The rows of the base that a search with SKIP LOCKED has found.
     unlocked: HashSet<Bytes>,
+    base_ends: base_ends::Ends,
 }
 
 impl<'a> BranchStore<'a> {
@@ -52,6 +55,7 @@ impl<'a> BranchStore<'a> {
             has_grown: false,
             reads_present: false,
             unlocked: HashSet::new(),
+            base_ends: base_ends::Ends::new(),
         }
     }
 
@@ -126,6 +130,8 @@ impl<'a> BranchStore<'a> {
             Ok(None)
         } else if self.reads_present {
             self.on_trunk(|trunk| trunk.get(key, slot))
+        } else if self.is_beyond_base(key, slot) {
+            Ok(None)
         } else {
             self.trunk.get_for(Purpose::Base(self.branch), key, slot)
         }

@@ -174,6 +174,7 @@ impl Store for BranchStore<'_> {
 
     fn announce(&mut self, purpose: Purpose, keys: &[SlotKey], ranges: &[Scan<'_>]) -> Result<()> {
         let keys = if purpose == Purpose::Write {
+            self.find_base_ends(keys)?;
             self.places(keys)?
         } else {
             let place = |(key, slot): &SlotKey| Some((self.lane(key)?.key(key).into(), *slot));

@@ -18,7 +18,7 @@ use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::branch::{self, Base, Diff, OwnObjects};
 use kernel_sql_engine::exec::{ExecCtx, keys, row_bytes};
 use kernel_sql_engine::functions::set::{Resolver, Rows, SetFunction};
-use kernel_sql_types::DataType::{self, Bool, Bytea, Int8, Jsonb, Oid, Text};
+use kernel_sql_types::DataType::{self, Bool, Bytea, Int4, Int8, Jsonb, Oid, Text};
 use kernel_sql_types::quote::qualified;
 use kernel_sql_types::{Value, array, codec, text};
 
@@ -118,8 +118,11 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
         let columns = [
             ("table_name", Text),
             ("table_oid", Oid),
+            ("part", Int4),
             ("writes", Bytea),
             ("has_deleted", Bool),
+            ("lowest_key", Bytea),
+            ("highest_key", Bytea),
         ];
         function(
             "dbos_branch_writes",
@@ -139,7 +142,7 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
         )
     }),
     ("dbos_lacks_rows", |given| {
-        let args = [Oid, Bytea, Bytea.array_of(), Int8];
+        let args = [Oid, Bytea, Bytea.array_of()];
         let columns = [("dbos_lacks_rows", Bool)];
         function(
             "dbos_lacks_rows",
