@@ -1,16 +1,12 @@
 -- Replays a trace in virtual time through the scheduler's own procedures.
 
--- Creates a pool with one worker whose lease outlasts the trace. Returns false if the pool exists.
-CREATE OR REPLACE FUNCTION sched.replay_begin(in_pool int4, in_cpus int4)
-RETURNS bool LANGUAGE plpgsql AS $$
+-- Gives a new pool one worker whose lease outlasts the trace, and shows policies the whole queue.
+CREATE OR REPLACE FUNCTION sched.replay_prepare(in_pool int4, in_cpus int4)
+RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    INSERT INTO sched.pool (pool, lane_window) VALUES (in_pool, 1000000) ON CONFLICT DO NOTHING;
-    IF NOT FOUND THEN
-        RETURN false;
-    END IF;
+    UPDATE sched.pool p SET lane_window = 1000000 WHERE p.pool = in_pool;
     PERFORM sched.join(in_pool, jsonb_build_object('cpus', in_cpus, 'memory', 0));
     UPDATE sched.worker w SET lease_until = 'infinity' WHERE w.pool = in_pool;
-    RETURN true;
 END
 $$;
 
@@ -28,7 +24,7 @@ BEGIN
     SELECT w.serial INTO seen FROM sched.worker w WHERE w.pool = in_pool AND w.worker_id = 1;
     FOREACH id IN ARRAY in_ended LOOP
         PERFORM sched.end_attempt(in_pool, at_time, 1, id, 0, 1, 'exit', 0);
-        PERFORM sched.replay_forget(in_pool, id);
+        PERFORM sched.bench_remove_job(in_pool, id);
     END LOOP;
     FOR spec IN SELECT e FROM jsonb_array_elements(in_submitted) e LOOP
         -- The ids are consecutive, unlike those of sched.add_job.
@@ -41,35 +37,6 @@ BEGIN
     END LOOP;
     RETURN ARRAY(SELECT r.job_id FROM sched.running r
                  WHERE r.pool = in_pool AND r.worker_id = 1 AND r.serial > seen);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.replay_forget(in_pool int4, in_job_id int8)
-RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    UPDATE sched.job j SET expired = true WHERE j.pool = in_pool AND j.job_id = in_job_id;
-    WHILE sched.purge(in_pool, in_job_id) LOOP
-    END LOOP;
-END
-$$;
-
--- Removes the pool, also after an interrupted replay.
-CREATE OR REPLACE FUNCTION sched.replay_end(in_pool int4) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    id int8;
-BEGIN
-    FOR id IN SELECT j.job_id FROM sched.job j WHERE j.pool = in_pool LOOP
-        PERFORM sched.replay_forget(in_pool, id);
-    END LOOP;
-    DELETE FROM sched.queue x WHERE x.pool = in_pool;
-    DELETE FROM sched.running x WHERE x.pool = in_pool;
-    DELETE FROM sched.reservation x WHERE x.pool = in_pool;
-    DELETE FROM sched.account x WHERE x.pool = in_pool;
-    DELETE FROM sched.model x WHERE x.pool = in_pool;
-    DELETE FROM sched.lease x WHERE x.pool = in_pool;
-    DELETE FROM sched.worker x WHERE x.pool = in_pool;
-    DELETE FROM sched.pool x WHERE x.pool = in_pool;
-    DELETE FROM sched.issued x WHERE x.pool = in_pool;
 END
 $$;
 

@@ -26,7 +26,6 @@ mod metrics;
 mod output;
 mod pgbench;
 mod plan;
-mod plot;
 mod probe;
 mod profile;
 mod programs;
@@ -47,6 +46,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use bench::plot;
 use clap::Parser;
 use serde::{Deserialize, Serialize};
 

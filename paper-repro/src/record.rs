@@ -8,6 +8,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 use anyhow::Context;
+pub use bench::plot::Spread;
 use bench::{Latency, Processors};
 use serde::{Deserialize, Serialize};
 
@@ -152,48 +153,6 @@ impl Metric {
                 let (_, value) = row.measures.iter().find(|(other, _)| other == name)?;
                 Some(*value)
             }
-        }
-    }
-}
-
-/// Median and extremes of repeats.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Spread {
-    pub median: f64,
-    pub min: f64,
-    pub max: f64,
-    pub runs: usize,
-}
-
-impl Spread {
-    /// `None` without values.
-    pub fn of(mut values: Vec<f64>) -> Option<Self> {
-        values.sort_by(f64::total_cmp);
-        Some(Self {
-            min: *values.first()?,
-            max: *values.last()?,
-            runs: values.len(),
-            median: f64::midpoint(values[(values.len() - 1) / 2], values[values.len() / 2]),
-        })
-    }
-
-    /// A single value.
-    pub fn exactly(value: f64) -> Self {
-        Self {
-            median: value,
-            min: value,
-            max: value,
-            runs: 1,
-        }
-    }
-
-    /// In another unit. `factor` is positive.
-    pub fn times(self, factor: f64) -> Self {
-        Self {
-            median: self.median * factor,
-            min: self.min * factor,
-            max: self.max * factor,
-            ..self
         }
     }
 }

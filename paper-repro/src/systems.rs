@@ -219,10 +219,17 @@ impl Cluster {
         command
     }
 
+    /// The command `dbos ARGUMENTS --name CLUSTER`.
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = self.launcher.command(arguments);
+        command.args(["--name", &self.name]);
+        command
+    }
+
     /// Starts `dbos ARGUMENTS --name CLUSTER` in the background, and discards its output.
     pub fn spawn(&self, arguments: &[&str]) -> anyhow::Result<Process> {
-        let mut command = self.launcher.command(arguments);
-        command.args(["--name", &self.name]).stdin(Stdio::null());
+        let mut command = self.command(arguments);
+        command.stdin(Stdio::null());
         let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         Ok(Process(child.with_context(|| {
             format!("cannot start dbos {arguments:?}")

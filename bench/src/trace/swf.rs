@@ -5,9 +5,13 @@ use anyhow::{Context, bail, ensure};
 /// Times above this many seconds, about 30 years, are refused.
 const SECONDS_MAX: f64 = 1e9;
 const CPUS_MAX: f64 = 1e6;
+/// Shorter jobs count as this long in the bounded slowdown.
+const SLOWDOWN_BOUND_S: i64 = 10;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job {
+    /// The number in the trace. It need not be unique.
+    pub number: i64,
     pub submit_s: i64,
     /// Cut at the estimate, where the scheduler would have killed the job.
     pub run_s: i64,
@@ -15,6 +19,17 @@ pub struct Job {
     pub estimate_s: i64,
     pub user: i64,
     pub program: i64,
+}
+
+impl Job {
+    /// The run time that the scheduler expects: the true one if `exact`, or else the user's estimate.
+    pub fn time_limit_s(&self, exact: bool) -> i64 {
+        if exact { self.run_s } else { self.estimate_s }
+    }
+
+    pub fn bounded_slowdown(&self, wait_s: i64) -> f64 {
+        ((wait_s + self.run_s) as f64 / self.run_s.max(SLOWDOWN_BOUND_S) as f64).max(1.0)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -79,6 +94,7 @@ fn record(line: &str) -> anyhow::Result<Option<Job>> {
         "the submit time, the estimate or the size is out of range"
     );
     Ok((run > 0.0 && cpus > 0.0 && estimate > 0.0).then(|| Job {
+        number: fields[0] as i64,
         submit_s: submit as i64,
         run_s: run.min(estimate).ceil() as i64,
         cpus: cpus.ceil() as i32,

@@ -1,14 +1,11 @@
 //! Real jobs: an array of processes through the scheduler, against the same processes without one.
 
-use std::io::Write as _;
-use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Instant;
 
-use anyhow::{Context, ensure};
+use bench::jobs::{CASES, Case, SLOTS, await_worker};
 
 use super::{BEYOND, Figure, Plan, chart, runs};
-use crate::action::Action;
+use crate::action::{Action, block_on};
 use crate::plan::Point;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
@@ -16,9 +13,6 @@ use crate::systems::System;
 
 const DBOS: &str = "DBOS, fsync";
 const XARGS: &str = "xargs -P, no scheduler";
-const SLOTS: u32 = 16;
-/// Each command with its tasks at the default scale. A command's index is its x.
-const COMMANDS: [(&str, u32); 3] = [("true", 800), ("sleep 0.01", 640), ("sleep 0.1", 128)];
 
 pub const FIGURE: Figure = Figure {
     name: "jobs",
@@ -31,7 +25,7 @@ pub const FIGURE: Figure = Figure {
     ..BEYOND
 };
 
-fn scheduled(x: f64, command: &'static str, tasks: u32) -> Action {
+fn scheduled(x: f64, case: Case) -> Action {
     Box::new(move |systems| {
         let cluster = systems.cluster(&System::one(Fsync))?;
         cluster.run(&["task", "install"], &[])?;
@@ -39,52 +33,31 @@ fn scheduled(x: f64, command: &'static str, tasks: u32) -> Action {
         static POOL: AtomicU32 = AtomicU32::new(1);
         let pool = POOL.fetch_add(1, Ordering::SeqCst).to_string();
         let _worker = cluster.job_worker(&pool, SLOTS)?;
-        // This job ends when the worker is ready.
-        cluster.run(&["run"], &["--pool", &pool, "--", "true"])?;
-        let array = format!("1-{tasks}");
-        let mut arguments = vec!["--pool", &pool, "--array", &array, "--"];
-        arguments.extend(command.split(' '));
-        let start = Instant::now();
-        // The exit code is zero only if every task succeeded.
-        cluster.run(&["run"], &arguments)?;
-        let rate = f64::from(tasks) / start.elapsed().as_secs_f64();
-        Ok(runs::outcome(tasks.into(), [(x, rate)], ""))
+        let run = || cluster.command(&["run", "--pool", &pool]);
+        block_on(await_worker(run()))??;
+        let rate = block_on(case.scheduled(run()))??;
+        Ok(runs::outcome(case.tasks.into(), [(x, rate)], ""))
     })
 }
 
-fn unscheduled(x: f64, command: &'static str, tasks: u32) -> Action {
+fn unscheduled(x: f64, case: Case) -> Action {
     Box::new(move |_| {
-        let (program, argument) = command.split_once(' ').unwrap_or((command, "ignored"));
-        let start = Instant::now();
-        let mut xargs = Command::new("xargs");
-        xargs.args(["-n", "1", "-P", &SLOTS.to_string(), program]);
-        let mut child = xargs
-            .stdin(Stdio::piped())
-            .spawn()
-            .context("cannot start xargs")?;
-        let lines = format!("{argument}\n").repeat(tasks as usize);
-        let written = child
-            .stdin
-            .take()
-            .context("xargs has no input")?
-            .write_all(lines.as_bytes());
-        let status = child.wait()?;
-        written?;
-        ensure!(status.success(), "xargs {program}: {status}");
-        let rate = f64::from(tasks) / start.elapsed().as_secs_f64();
-        Ok(runs::outcome(tasks.into(), [(x, rate)], ""))
+        let rate = block_on(case.unscheduled())??;
+        Ok(runs::outcome(case.tasks.into(), [(x, rate)], ""))
     })
 }
 
 fn plan(scale: Scale) -> Plan {
     let mut points = Vec::new();
-    for (x, (command, tasks)) in (0..).map(f64::from).zip(COMMANDS) {
-        let tasks = scale.pick(&[SLOTS], &[tasks], &[tasks * 5])[0];
-        let ours = Point::new(DBOS, x, scheduled(x, command, tasks));
-        let theirs = Point::new(XARGS, x, unscheduled(x, command, tasks));
+    // A case's index is its x.
+    for (x, case) in (0..).map(f64::from).zip(CASES) {
+        let tasks = scale.pick(&[SLOTS], &[case.tasks], &[case.tasks * 5])[0];
+        let case = Case { tasks, ..case };
+        let ours = Point::new(DBOS, x, scheduled(x, case));
+        let theirs = Point::new(XARGS, x, unscheduled(x, case));
         for (point, default_ms, extra_ms) in [(ours, 1100, 300), (theirs, 600, 0)] {
             let time = runs::duration(scale, default_ms);
-            points.push(runs::planned(point, time, extra_ms).labelled(command));
+            points.push(runs::planned(point, time, extra_ms).labelled(case.command));
         }
     }
     let ours = format!(

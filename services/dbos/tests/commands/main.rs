@@ -13,6 +13,7 @@ mod degraded;
 mod demo;
 mod disk_space;
 mod environment;
+mod experiments;
 mod files;
 mod governance;
 mod home;

@@ -8,6 +8,8 @@ use super::trace::TraceArgs;
 pub enum BenchKind {
     /// Scheduling; an operation is one call of the scheduling procedure
     Sched,
+    /// Real jobs; arrays of short processes on a private worker, against xargs
+    Jobs,
     /// Messages; an operation is one round of the pattern chosen with --shape
     Ipc,
     /// Files; an operation is the file access chosen with --shape
@@ -50,8 +52,10 @@ pub struct BenchArgs {
     #[arg(long)]
     pub target: Option<String>,
     /// For sched on a database, the policy: fifo (default), least-loaded, locality, push, pull
-    #[arg(long)]
-    pub policy: Option<String>,
+    ///
+    /// With --trace: the job policies to compare, separated by commas.
+    #[arg(long, value_delimiter = ',')]
+    pub policy: Vec<String>,
     /// For sched on a database: put this many workers under one key, instead of 10 under each of 64
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=1_000_000))]
     pub workers: Option<i32>,
@@ -170,7 +174,7 @@ pub struct BenchArgs {
     pub duration: std::time::Duration,
     #[command(flatten)]
     pub replay: TraceArgs,
-    /// Print one line of JSON
+    /// Print one line of JSON, or with --trace one for each policy
     #[arg(long)]
     pub json: bool,
 }

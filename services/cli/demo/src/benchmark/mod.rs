@@ -2,6 +2,7 @@
 
 mod analytics;
 pub mod args;
+mod jobs;
 mod trace;
 
 use std::os::unix::fs::MetadataExt;
@@ -12,10 +13,11 @@ use bench::provenance::Capture;
 use bench::{Kind, Options, Target, files, messages, queues, sched, workflow};
 use cli_console::exit::tell;
 use cli_console::output::spinner;
-use dbos_client::Class;
+use dbos_client::{Class, Client};
 use dbos_cluster::{ClusterSpec, home};
 use dbos_operation::{Failure, Interrupts, Result, Servers};
 use dbos_text::escape;
+use scheduler::jobs::failure;
 
 use args::{BenchArgs, BenchKind};
 
@@ -39,7 +41,10 @@ pub async fn run(mut args: BenchArgs) -> Result<()> {
     }
     bench::shorten_slices();
     let Some(kind) = kind else {
-        return analytics::run(&args).await;
+        return match args.kind {
+            BenchKind::Jobs => jobs::run(&args).await,
+            _ => analytics::run(&args).await,
+        };
     };
     // Before a private server is started: it must not be left behind.
     let mut interrupts = Interrupts::listen()?;
@@ -135,6 +140,19 @@ fn failed(args: &BenchArgs, error: &anyhow::Error) -> Failure {
     }
 }
 
+/// An error of the job scheduler's procedures keeps its class. They refuse an unknown policy, for
+/// example, as a usage error.
+fn scheduler_failure(error: anyhow::Error) -> Failure {
+    error
+        .downcast()
+        .map_or_else(|other| Failure::new(format!("{other:#}")), failure)
+}
+
+async fn connect(target: &Target) -> Result<Client> {
+    let urls = target.urls.join(",").parse().map_err(failure)?;
+    Client::connect(&urls).await.map_err(failure)
+}
+
 fn transfers(args: &BenchArgs) -> Result<Kind> {
     let multi_partition = args.multi_partition.unwrap_or(0.0);
     if !(0.0..=1.0).contains(&multi_partition) {
@@ -183,7 +201,7 @@ fn fs(args: &BenchArgs, shape: files::Shape) -> Result<Kind> {
     })
 }
 
-/// None for analytics, which is not a load.
+/// None for analytics and jobs, which have reports of their own.
 fn kind(args: &BenchArgs) -> Result<Option<Kind>> {
     let shape = args.shape.as_deref();
     if args
@@ -193,7 +211,7 @@ fn kind(args: &BenchArgs) -> Result<Option<Kind>> {
         return Err(Failure::usage("--rate must be above 0"));
     }
     let kind = match args.kind {
-        BenchKind::Analytics => return Ok(None),
+        BenchKind::Analytics | BenchKind::Jobs => return Ok(None),
         BenchKind::Txn => transfers(args)?,
         BenchKind::Queue => queue(args, one_of("shape", shape, &queues::Shape::ALL)?)?,
         BenchKind::Compute => Kind::Compute {
@@ -207,7 +225,13 @@ fn kind(args: &BenchArgs) -> Result<Option<Kind>> {
             stored: args.stored.unwrap_or(0),
         }),
         BenchKind::Sched => {
-            let policy = one_of("policy", args.policy.as_deref(), &sched::Policy::ALL[..5])?;
+            if args.policy.len() > 1 {
+                return Err(Failure::usage(
+                    "--policy takes several policies only with --trace",
+                ));
+            }
+            let policy = args.policy.first().map(String::as_str);
+            let policy = one_of("policy", policy, &sched::Policy::ALL[..5])?;
             let spec = sched::Spec::new(policy);
             Kind::Sched(sched::Spec {
                 rows_stay: args.keep_rows,
@@ -288,7 +312,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         _ => txn,
     };
     let given = [
-        ("policy", args.policy.is_some()),
+        ("policy", !args.policy.is_empty()),
         ("workers", args.workers.is_some()),
         ("keep-rows", args.keep_rows),
         ("provenance", args.provenance.is_some()),

@@ -70,7 +70,7 @@ mod tests {
         marks
             .into_iter()
             .map(value)
-            .map(crate::figures::number)
+            .map(crate::plot::number)
             .collect()
     }
 

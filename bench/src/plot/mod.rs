@@ -1,14 +1,15 @@
-//! The plots of the figures: panels side by side under one legend, as SVG.
+//! The plots of the report and of `dbos bench`: panels side by side under one legend, as SVG.
 //!
 //! A bar or a dot is a median, and its whisker the range. Each bar carries its value. The paper's
 //! values are dashed lines.
 
 mod axis;
+mod values;
 
 use std::fmt::Write as _;
 
 use self::axis::Axis;
-use crate::record::Spread;
+pub use self::values::{Spread, number, ranged, rounded};
 
 /// Pixels of one panel, and of its margins.
 const WIDTH: f64 = 460.0;
@@ -26,8 +27,12 @@ const LEVEL_VALUE_MIN: f64 = 30.0;
 /// A line with more points is a time line, and gets no dots.
 const DOTS_MAX: usize = 20;
 const PAPER: &str = "stroke=\"#b3123c\" stroke-width=\"1.6\" stroke-dasharray=\"5 3\"";
-/// The series of one system share a hue. The last entry is for all other systems.
-const HUES: [(&str, &[&str]); 4] = [
+
+/// Prefixes of the series' names, each with its colours. The last entry is for all other series.
+type Palette = [(&'static str, &'static [&'static str])];
+
+/// The series of one system share a hue.
+const BY_SYSTEM: &Palette = &[
     (
         "DBOS",
         &[
@@ -41,6 +46,13 @@ const HUES: [(&str, &[&str]); 4] = [
     ("PostgreSQL", &["#2f8f5b", "#93d1ab"]),
     ("", &["#6f7782", "#b9bfc7", "#8a5fb0", "#33383f"]),
 ];
+/// Okabe and Ito's colours, which readers with colour blindness can tell apart.
+const DISTINCT: &Palette = &[(
+    "",
+    &[
+        "#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00", "#000000", "#f0e442",
+    ],
+)];
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum XAxis {
@@ -304,7 +316,7 @@ fn category(x: &Scale) -> f64 {
 
 /// Writes a bar's value above the upper end of its whisker.
 fn bar_value(svg: &mut String, (x, y): (f64, f64), width: f64, value: f64) {
-    let value = crate::figures::rounded(value);
+    let value = rounded(value);
     if width >= LEVEL_VALUE_MIN {
         let style = "font-size=\"10\" text-anchor=\"middle\"";
         text(svg, (x, y - 3.0), style, &value);
@@ -345,7 +357,8 @@ fn escaped(text: &str) -> String {
 }
 
 fn tooltip(series: &Series, value: &Spread) -> String {
-    let (name, value) = (escaped(&series.name), crate::figures::ranged(*value, ""));
+    let name = escaped(&series.name);
+    let value = ranged(*value, "");
     format!("<title>{name}: {value}</title>")
 }
 
@@ -370,14 +383,17 @@ fn text(svg: &mut String, (x, y): (f64, f64), style: &str, content: &str) {
 struct Legend<'a>(Vec<(&'a str, Option<&'static str>)>);
 
 impl<'a> Legend<'a> {
-    fn of(panels: &'a [Panel]) -> Self {
-        let (mut entries, mut used) = (Vec::new(), [0; HUES.len()]);
+    fn of(panels: &'a [Panel], palette: &Palette) -> Self {
+        let mut entries = Vec::new();
+        let mut used = vec![0; palette.len()];
         for series in panels.iter().flat_map(|panel| &panel.series) {
             let name = series.name.as_str();
             if entries.iter().all(|(known, _)| *known != name) {
-                let hue = HUES.iter().position(|(system, _)| name.starts_with(system));
-                let hue = hue.unwrap_or(HUES.len() - 1);
-                let shades = HUES[hue].1;
+                let hue = palette
+                    .iter()
+                    .position(|(system, _)| name.starts_with(system));
+                let hue = hue.unwrap_or(palette.len() - 1);
+                let shades = palette[hue].1;
                 entries.push((name, Some(shades[used[hue] % shades.len()])));
                 used[hue] += 1;
             }
@@ -418,9 +434,19 @@ impl<'a> Legend<'a> {
     }
 }
 
-/// One SVG document with `panels` in a row.
+/// One SVG document with `panels` in a row. The series of one system share a hue.
 pub fn svg(panels: &[Panel]) -> String {
-    let (legend, mut body) = (Legend::of(panels), String::new());
+    document(panels, BY_SYSTEM)
+}
+
+/// As [`svg`], with a different hue for each series.
+pub fn svg_in_distinct_colours(panels: &[Panel]) -> String {
+    document(panels, DISTINCT)
+}
+
+fn document(panels: &[Panel], palette: &Palette) -> String {
+    let legend = Legend::of(panels, palette);
+    let mut body = String::new();
     for (number, panel) in panels.iter().enumerate() {
         let left = number as f64 * WIDTH;
         let _ = writeln!(body, "<g transform=\"translate({left})\">");
