@@ -35,6 +35,7 @@ pub const ACCESS: Service = Service {
         sql_file!("access/sharing.sql"),
         sql_file!("access/watch.sql"),
         sql_file!("access/rollback.sql"),
+        sql_file!("access/comments.sql"),
     ],
     replaceable: &[],
 };

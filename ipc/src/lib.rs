@@ -93,6 +93,8 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("queues/receive.sql"),
         sql_file!("queues/leases.sql"),
         sql_file!("queues/requests.sql"),
+        sql_file!("comments.sql"),
+        sql_file!("queues/comments.sql"),
     ],
     replaceable: &[],
 };

@@ -27,6 +27,7 @@ pub const ACCESS: Service = Service {
         sql_file!("access/entry_points.sql"),
         sql_file!("access/sharing.sql"),
         sql_file!("access/rollback.sql"),
+        sql_file!("access/comments.sql"),
     ],
     replaceable: &[],
 };

@@ -54,6 +54,7 @@ pub const SERVICE: Service = Service {
         sql!("diff.sql"),
         sql!("merges.sql"),
         sql!("rules.sql"),
+        sql!("comments.sql"),
     ],
     replaceable: &[],
 };

@@ -74,7 +74,7 @@ pub use login::{
     remove_connection_variables, reserve_ports, url_encode, whole_urls, with_parameters,
     with_setting, without_inherited_demands, without_password,
 };
-pub use migrations::{NO_MIGRATION, Service, SqlFile};
+pub use migrations::{MIGRATION_COMMENTS, NO_MIGRATION, Service, SqlFile};
 pub use mount_label::MountLabel;
 pub use rows::{field, first_field, first_row};
 pub use stagger::first_success;

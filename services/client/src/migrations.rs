@@ -7,6 +7,9 @@
 //! their hash, and the version of the program. An installer whose procedures have another hash loads
 //! them again, so a change of a procedure needs no migration. With the same hash it creates only what
 //! is missing, and so keeps a procedure that the user has replaced.
+//!
+//! A file named `comments.sql` among the procedures describes the service's objects. It counts for the
+//! hash, so a changed comment needs no migration either.
 
 use std::time::{Duration, Instant};
 
@@ -23,6 +26,13 @@ pub type SqlFile = (&'static str, &'static str);
 /// their numbers.
 pub const NO_MIGRATION: SqlFile = ("", "");
 
+/// The comments on the table `service_migration`. Only the scheduler loads them, so that the
+/// installers of two services do not change the same object.
+pub const MIGRATION_COMMENTS: SqlFile = (
+    "services/client/sql/comments.sql",
+    include_str!("../sql/comments.sql"),
+);
+
 const CREATE_RECORD: &str = include_str!("../sql/migration.sql");
 /// The tests check the bodies. A node compiles each one when it is first called.
 const UNCHECKED_BODIES: &str = "SET LOCAL check_function_bodies = off;\n";
@@ -34,6 +44,8 @@ const UNDATED_RIGHTS: &str = "SET LOCAL dbos_rights.undated = on;\n";
 const SPREAD_TABLES: &str = "SELECT set_config('dbos.layout', 'spread', true) \
     WHERE current_setting('dbos.layout', true) IS NOT NULL;\n";
 const DEFINITION: &str = "CREATE OR REPLACE FUNCTION ";
+const COMMENT: &str = "COMMENT ON ";
+const FUNCTION_COMMENT: &str = "COMMENT ON FUNCTION ";
 /// The objects whose names are in `$1`: the name, the schema, and whether the search path finds it.
 const TABLES: &str = "SELECT relname::text, \
     (SELECT nspname::text FROM pg_namespace n WHERE n.oid = relnamespace), \
@@ -59,7 +71,8 @@ pub struct Service {
     pub tables: &'static [&'static str],
     /// The migrations from version 1 on.
     pub migrations: &'static [SqlFile],
-    /// Files in which each procedure starts a line with `CREATE OR REPLACE FUNCTION`.
+    /// Files in which each procedure starts a line with `CREATE OR REPLACE FUNCTION`. In a file
+    /// named `comments.sql`, each comment starts a line with `COMMENT ON`.
     pub procedures: &'static [SqlFile],
     /// Procedures that users are invited to replace, each with the MD5 of a body that an earlier
     /// release installed. An installer renews such a procedure only if it has one of those bodies.
@@ -73,7 +86,7 @@ struct Installed {
     lacks_a_table: bool,
     /// The recorded procedures are not this program's.
     has_other_procedures: bool,
-    /// The definitions of the procedures that do not exist.
+    /// The definitions and comments of the procedures that do not exist.
     missing: String,
     /// The replaceable procedures that have no body of an earlier release.
     replaced: Vec<String>,
@@ -217,7 +230,7 @@ impl Service {
         Ok(true)
     }
 
-    /// Loads all procedures but the replaced ones, and records that.
+    /// Loads all procedures and comments but those of the replaced procedures, and records that.
     fn load_procedures(&self, found: &Installed) -> String {
         if self.procedures.is_empty() {
             return String::new();
@@ -231,9 +244,18 @@ impl Service {
             version::OWN
         );
         let all = self.procedures.iter().flat_map(|(_, sql)| definitions(sql));
+        let all = all.chain(self.comments());
         let renewed = all.filter(|(name, _)| !found.replaced.iter().any(|kept| kept == name));
         sql.extend(renewed.map(|(_, text)| format!("{text}\n")));
         sql
+    }
+
+    /// The text of each comment, after the name of its function. Any other comment has an empty name.
+    fn comments(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let files = self.procedures.iter();
+        let files = files.filter(|(file, _)| file.ends_with("comments.sql"));
+        let comments = files.flat_map(|(_, sql)| statements(sql, COMMENT));
+        comments.map(|text| (name_after(FUNCTION_COMMENT, text), text))
     }
 
     async fn missing(&self, client: &Client) -> Result<String> {
@@ -245,8 +267,14 @@ impl Service {
         let names: Vec<&str> = procedures.iter().map(|(name, _)| *name).collect();
         let present = existing(client, PROCEDURES, &names).await?;
         procedures.retain(|(name, _)| !present.iter().any(|found| found == name));
+        let is_missing = |name: &str| procedures.iter().any(|(missing, _)| *missing == name);
+        let comments: Vec<_> = self
+            .comments()
+            .filter(|(name, _)| is_missing(name))
+            .collect();
         Ok(procedures
             .iter()
+            .chain(&comments)
             .map(|(_, sql)| format!("{sql}\n"))
             .collect())
     }
@@ -328,15 +356,24 @@ async fn existing(client: &Client, query: &str, names: &[&str]) -> Result<Vec<St
 
 /// The name and the text of each procedure in a file.
 fn definitions(sql: &str) -> Vec<(&str, &str)> {
-    let starts = sql.match_indices(DEFINITION).map(|(start, _)| start);
+    let texts = statements(sql, DEFINITION).into_iter();
+    texts
+        .map(|text| (name_after(DEFINITION, text), text))
+        .collect()
+}
+
+/// The parts of a file from each line that starts with `keywords` up to the next such line.
+fn statements<'a>(sql: &'a str, keywords: &str) -> Vec<&'a str> {
+    let starts = sql.match_indices(keywords).map(|(start, _)| start);
     let starts = starts.filter(|start| *start == 0 || sql[..*start].ends_with('\n'));
     let bounds: Vec<usize> = starts.chain([sql.len()]).collect();
-    let definition = |at: &[usize]| {
-        let text = &sql[at[0]..at[1]];
-        let name = text[DEFINITION.len()..].split('(').next();
-        (name.unwrap_or_default(), text)
-    };
-    bounds.windows(2).map(definition).collect()
+    bounds.windows(2).map(|at| &sql[at[0]..at[1]]).collect()
+}
+
+/// The function that a statement names after `keywords`. It is empty for another statement.
+fn name_after<'a>(keywords: &str, statement: &'a str) -> &'a str {
+    let signature = statement.strip_prefix(keywords).unwrap_or_default();
+    signature.split('(').next().unwrap_or_default()
 }
 
 /// True if the error can mean that another installer did the same step first.

@@ -252,6 +252,7 @@ async function theConsoleHighlightsAndCompletes(page) {
   ]) {
     await editor.pressSequentially(typed);
     await page.getByRole("option", { name: choice, selected: true }).waitFor();
+    if (choice === "free_cpus") await page.getByText("The processors that no task has reserved.").waitFor();
     await capture(page, "completion");
     await editor.press("Tab");
   }

@@ -23,7 +23,10 @@ pub const SERVICE: Service = Service {
         sql_file!("alerts/0002_default_rules.sql"),
         sql_file!("alerts/0003_audit_rows.sql"),
     ],
-    procedures: &[sql_file!("alerts/procedures.sql")],
+    procedures: &[
+        sql_file!("alerts/procedures.sql"),
+        sql_file!("alerts/comments.sql"),
+    ],
     replaceable: &[],
 };
 

@@ -38,6 +38,7 @@ pub const SERVICE: Service = Service {
         sql_file!("lineage.sql"),
         sql_file!("activity.sql"),
         sql_file!("past.sql"),
+        sql_file!("comments.sql"),
     ],
     replaceable: &[],
 };

@@ -21,18 +21,22 @@ function area() {
   return /** @type {HTMLTextAreaElement} */ (document.querySelector(".field textarea"));
 }
 
-/** @returns {ReturnType<typeof completions>} */
+/** @returns {{start: number, text: string, comment: string}[]} */
 function choices() {
   const options = catalogue();
   const tables = query("console/tables", [""], options).rows ?? [];
   const written = new Set(names(session.sql));
   const used = tables.map((row) => row.table_name).filter((name) => written.has(name));
-  const columns = used.length > 0 ? query("console/names", [JSON.stringify(used)], options).rows : [];
-  return completions(
+  const source = used.length > 0 ? query("console/names", [JSON.stringify(used)], options) : null;
+  const columns = source?.rows ?? [];
+  const found = completions(
     session.sql.slice(0, cursor),
     tables.map((row) => row.quoted_name),
-    (columns ?? []).map((row) => row.name),
+    columns.map((row) => row.name),
   );
+  const described = (/** @type {string} */ text) =>
+    tables.find((row) => row.quoted_name === text) ?? columns.find((row) => row.name === text);
+  return found.map((choice) => ({ ...choice, comment: described(choice.text)?.comment ?? "" }));
 }
 
 /** @returns {void} */
@@ -87,6 +91,7 @@ export function sqlField() {
       html`<code
         role="option"
         aria-selected=${index === selected}
+        title=${printable(choice.comment)}
         @mousedown=${(/** @type {Event} */ event) => accept(event, choice)}
         >${printable(choice.text)}</code
       >`,
@@ -110,5 +115,8 @@ export function sqlField() {
         @blur=${dismiss}
       ></textarea>
     </div>
-    <div class="completions" role="listbox" aria-label="Completions">${options}</div>`;
+    <div class="completions">
+      <div role="listbox" aria-label="Completions">${options}</div>
+      <span class="comment">${printable(offered[selected]?.comment ?? "")}</span>
+    </div>`;
 }

@@ -64,14 +64,16 @@ function examplesPanel() {
  * @param {Row} table
  * @returns {View}
  */
-function columnsOf({ table_schema: schema, table_name: name, quoted_name: quoted }) {
+function columnsOf({ table_schema: schema, table_name: name, quoted_name: quoted, comment }) {
   const { rows = [], error } = query("console/columns", [schema, name], catalogue());
   if (error) return failure(error);
-  return html`<dl class="columns">
+  return html`${comment ? html`<p class="comment">${printable(comment)}</p>` : nothing}
+    <dl class="columns">
       ${rows.map(
         (column) =>
           html`<dt>${printable(column.column_name)}</dt>
-            <dd>${column.type}</dd>`,
+            <dd>${column.type}</dd>
+            ${column.comment ? html`<dd class="comment">${printable(column.comment)}</dd>` : nothing}`,
       )}
     </dl>
     <button class="show" @click=${() => showRows(quoted)}>Show rows</button>`;
@@ -86,7 +88,7 @@ function schemaPanel() {
       redraw();
     };
     return html`<li>
-      <button aria-expanded=${isOpen} @click=${toggle}>
+      <button aria-expanded=${isOpen} title=${printable(table.comment ?? "")} @click=${toggle}>
         <code>${printable(`${table.table_schema}.${table.table_name}`)}</code></button
       >${isOpen ? columnsOf(table) : nothing}
     </li>`;

@@ -1,4 +1,6 @@
-//! `dbos install` for one part, for replaced procedures, and for users of the file system.
+//! `dbos install` for one part, for replaced procedures, for comments, and for users of the file system.
+
+use std::path::Path;
 
 use serde_json::{Value, json};
 use testkit::Home;
@@ -101,4 +103,64 @@ fn revoked_privileges_outlast_a_reload(home: &Home) {
     home.dbos(&["sql", "-c", revoke]);
     assert_eq!(report(home, "install")["services"][0]["installed"], true);
     assert_eq!(rights(), "a,b,c,d,e\nf,t,f,f,t\n");
+}
+
+/// The reference and the guides, without the paragraphs that call something internal.
+fn public_manual() -> String {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let mut text = String::new();
+    for folder in ["reference", "guides"] {
+        for entry in std::fs::read_dir(docs.join(folder)).unwrap() {
+            let path = entry.unwrap().path();
+            if path.extension().is_some_and(|end| end == "md") {
+                let page = std::fs::read_to_string(path).unwrap();
+                let paragraphs = page.split("\n\n");
+                text.extend(paragraphs.filter(|paragraph| !paragraph.contains(" internal")));
+            }
+        }
+    }
+    text
+}
+
+#[test]
+fn every_documented_object_has_a_comment() {
+    let home = start();
+    let sql = |text: &str| home.dbos(&["sql", "--csv", "-c", text]);
+    let manual = public_manual();
+    let check = || {
+        let objects = sql(include_str!("install_objects.sql"));
+        let lines = objects.lines().skip(1);
+        let mut rows: Vec<_> = lines.filter_map(|line| line.split_once(',')).collect();
+        rows.retain(|(name, _)| {
+            manual.contains(&format!("`{name}(")) || manual.contains(&format!("`{name}`"))
+        });
+        assert!(rows.len() > 300, "{rows:?}");
+        rows.retain(|(_, lack)| *lack != "nothing");
+        assert!(rows.is_empty(), "these lack a comment: {rows:?}");
+    };
+    run(&home, "install");
+    run(&home, "governance purpose billing");
+    check();
+    run(&home, "install --access-rules");
+    check();
+
+    // Without its hashes, the database is as an upgrade finds it.
+    let policy = include_str!("../../../../scheduler/sql/fifo.sql");
+    let replaced = policy.replacen("AS $$", &format!("AS $$ /* {MARK} */"), 1);
+    sql(&format!(
+        "COMMENT ON COLUMN sched.job.name IS NULL; COMMENT ON FUNCTION sched_least_loaded IS NULL; \
+         {replaced} COMMENT ON FUNCTION sched_fifo IS 'mine'; \
+         DELETE FROM service_migration WHERE version = 0"
+    ));
+    run(&home, "install");
+    check();
+    assert_eq!(sql(MARKED), "count\n1\n");
+    let comment = "SELECT obj_description('sched_fifo'::regproc::oid, 'pg_proc') AS comment";
+    assert_eq!(sql(comment), "comment\nmine\n");
+
+    sql("DROP FUNCTION msg_unread");
+    run(&home, "install");
+    check();
+    run(&home, "install --restore-procedures");
+    check();
 }

@@ -220,13 +220,20 @@ fn watch_repeats_and_timing_measures(database: &Database) {
 fn backslash_commands_list_each_kind_of_object(database: &Database) {
     let script = "CREATE SCHEMA app; CREATE TYPE app.mood AS ENUM ('sad', 'ok');
                   CREATE TABLE app.p (k int4 PRIMARY KEY); CREATE TABLE app.c (k int4 REFERENCES app.p);
-                  CREATE VIEW app.v AS SELECT k FROM app.p; COMMENT ON TABLE app.p IS 'parents';";
+                  CREATE VIEW app.v AS SELECT k FROM app.p; COMMENT ON TABLE app.p IS 'parents';
+                  COMMENT ON COLUMN app.p.k IS 'the key'; COMMENT ON SCHEMA app IS 'ours';
+                  CREATE FUNCTION app.f() RETURNS int4 LANGUAGE sql AS 'SELECT 1';
+                  COMMENT ON FUNCTION app.f IS 'one';";
     database.file(&[], script).expect(0, &[]);
     for (command, expected) in [
         (r"\dn", "\napp,"),
         (r"\dv app.*", "\napp,v,view,"),
         (r"\di app.*", "\napp,p_pkey,index,"),
         (r"\dt+ app.p", ",parents\n"),
+        (r"\d+ app.p", "Description\nparents\n"),
+        (r"\d+ app.p", ",the key\n"),
+        (r"\df+ app.*", ",one\n"),
+        (r"\dn+ app", ",ours\n"),
         (r"\dT app.*", "\napp,mood,\"sad, ok\"\n"),
         (
             r"\d app.p",

@@ -17,7 +17,7 @@ pub const SERVICE: Service = Service {
         "governance.forgotten",
     ],
     migrations: &[sql_file!("governance/0001_tables.sql")],
-    procedures: &[],
+    procedures: &[sql_file!("governance/comments.sql")],
     replaceable: &[],
 };
 

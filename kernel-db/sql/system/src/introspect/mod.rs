@@ -15,6 +15,7 @@ pub(crate) mod functions;
 mod gin_classes;
 mod heartbeats;
 pub(crate) mod index_properties;
+mod kernel_comments;
 pub(crate) mod lookups;
 mod model;
 pub(crate) mod oid;

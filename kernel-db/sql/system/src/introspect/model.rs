@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use super::kernel_comments;
 use super::oid::{self, Part};
 use kernel_base::context::Context;
 use kernel_sql_engine::catalog::{
@@ -262,8 +263,9 @@ impl<'a> Class<'a> {
         let comment = match self.relation {
             _ if column != 0 => {
                 let mut columns = self.columns().into_iter();
-                &columns.find(|(number, _)| *number == column)?.1.comment
+                return self.column_comment(columns.find(|(number, _)| *number == column)?.1);
             }
+            Relation::Table(table) if table.is_system => return kernel_comments::find(table, None),
             Relation::Table(table) => &table.meta.comment,
             Relation::View(view) => &view.meta.comment,
             Relation::Composite(_) => &None,
@@ -272,6 +274,16 @@ impl<'a> Class<'a> {
             Relation::Index(_, Some(index)) => &index.comment,
         };
         comment.as_deref()
+    }
+
+    /// The comment on one of the relation's [columns](Self::columns).
+    pub fn column_comment(self, column: &'a ColumnDef) -> Option<&'a str> {
+        match self.relation {
+            Relation::Table(table) if table.is_system => {
+                kernel_comments::find(table, Some(&column.name))
+            }
+            _ => column.comment.as_deref(),
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use dbos_operation::{Failure, Result};
 
 pub const HELP: &str = r"\d                list tables, views and sequences
 \d NAME           describe a table or view: its columns, indexes and constraints
-\dt [PATTERN]     list tables; \dv views, \di indexes, \ds sequences; with + also their sizes
+\dt [PATTERN]     list tables; \dv views, \di indexes, \ds sequences
 \df [PATTERN]     list functions
 \dT [PATTERN]     list enum types
 \dn [PATTERN]     list schemas
@@ -18,7 +18,9 @@ pub const HELP: &str = r"\d                list tables, views and sequences
 \watch [SECONDS] [count=N]   repeat the last statement until Ctrl-C, by default every 2 seconds
 \q                quit, or end the script
 \?                show this help
-In a PATTERN, * matches any text and ? one character. `\d dbos.*` lists the system views.";
+A + after \d, \dt, \dv, \di, \ds, \df or \dn adds the comments, and the sizes of relations.
+In a PATTERN, * matches any text and ? one character.
+`\dv+ os.*` lists the operating system's views, and `\dv+ dbos.*` those of the kernel.";
 
 const RELATIONS: &str = include_str!("catalog/relations.sql");
 const FUNCTIONS: &str = include_str!("catalog/functions.sql");
@@ -28,9 +30,18 @@ const CHECKS: &str = include_str!("catalog/checks.sql");
 const FOREIGN_KEYS: &str = include_str!("catalog/foreign_keys.sql");
 const VIEW: &str = include_str!("catalog/view.sql");
 const SIZES: &str = include_str!("catalog/sizes.sql");
+const COMMENT: &str = include_str!("catalog/comment.sql");
 const SCHEMAS: &str = include_str!("catalog/schemas.sql");
 const DATABASES: &str = include_str!("catalog/databases.sql");
 const ENUMS: &str = include_str!("catalog/enums.sql");
+
+/// What a `+` adds to the select lists of `COLUMNS`, `FUNCTIONS` and `SCHEMAS`.
+const COLUMN_COMMENT: &str =
+    r#", coalesce(pg_catalog.col_description(a.attrelid, a.attnum), '') AS "Description""#;
+const FUNCTION_COMMENT: &str =
+    r#", coalesce(pg_catalog.obj_description(p.oid, 'pg_proc'), '') AS "Description""#;
+const SCHEMA_COMMENT: &str =
+    r#", coalesce(pg_catalog.obj_description(n.oid, 'pg_namespace'), '') AS "Description""#;
 
 #[derive(Clone, Copy)]
 pub struct Watch {
@@ -63,29 +74,28 @@ pub fn parse(line: &str) -> Result<Command> {
         .strip_suffix('+')
         .map_or((name, false), |plain| (plain, true));
     let pattern = arguments.first();
-    let relations = |title, kinds| match verbose {
-        true => list(
-            title,
-            &RELATIONS.replace("\nFROM ", &format!("\n{SIZES}FROM ")),
-            pattern,
-            kinds,
-        ),
-        false => list(title, RELATIONS, pattern, kinds),
-    };
+    let detailed = |template, details| with_details(template, verbose.then_some(details));
+    let relations = |title, kinds| list(title, &detailed(RELATIONS, SIZES), pattern, kinds);
     let (command, arguments_max) = match plain {
         r"\q" | r"\quit" => (Command::Quit, 0),
         r"\?" => (Command::Help, 0),
         r"\d" => match pattern.filter(|table| !table.contains(['*', '?'])) {
-            Some(table) => (describe(table), 1),
+            Some(table) => (describe(table, verbose), 1),
             None => (relations("Relations", "[rpvmSf]"), 1),
         },
         r"\dt" => (relations("Tables", "[rp]"), 1),
         r"\dv" => (relations("Views", "v"), 1),
         r"\di" => (relations("Indexes", "i"), 1),
         r"\ds" => (relations("Sequences", "S"), 1),
-        r"\df" => (list("Functions", FUNCTIONS, pattern, ""), 1),
+        r"\df" => {
+            let template = detailed(FUNCTIONS, FUNCTION_COMMENT);
+            (list("Functions", &template, pattern, ""), 1)
+        }
         r"\dT" => (list("Enum types", ENUMS, pattern, ""), 1),
-        r"\dn" => (list("Schemas", SCHEMAS, pattern, ""), 1),
+        r"\dn" => {
+            let template = detailed(SCHEMAS, SCHEMA_COMMENT);
+            (list("Schemas", &template, pattern, ""), 1)
+        }
         r"\l" | r"\list" => (list("Databases", DATABASES, pattern, ""), 1),
         r"\timing" => (timing(pattern.copied())?, 1),
         r"\watch" => (watch(arguments)?, 2),
@@ -147,19 +157,30 @@ fn words(line: &str) -> Vec<&str> {
         .collect()
 }
 
-fn describe(table: &str) -> Command {
-    let query = |title: &str, template, optional| CatalogQuery {
+/// Adds columns to the select list of a query whose `FROM` starts a line.
+fn with_details(template: &str, details: Option<&str>) -> String {
+    match details {
+        Some(details) => template.replacen("\nFROM ", &format!("\n{details}\nFROM "), 1),
+        None => template.to_owned(),
+    }
+}
+
+fn describe(table: &str, verbose: bool) -> Command {
+    let query = |title: &str, template: &str, optional| CatalogQuery {
         title: format!("{title} of {table}"),
         sql: bind(template, &[table]),
         optional,
     };
-    Command::Describe(vec![
-        query("Columns", COLUMNS, false),
+    let columns = with_details(COLUMNS, verbose.then_some(COLUMN_COMMENT));
+    let mut queries = Vec::from_iter(verbose.then(|| query("Description", COMMENT, true)));
+    queries.extend([
+        query("Columns", &columns, false),
         query("Indexes", INDEXES, true),
         query("Checks", CHECKS, true),
         query("Foreign keys", FOREIGN_KEYS, true),
         query("Definition", VIEW, true),
-    ])
+    ]);
+    Command::Describe(queries)
 }
 
 fn list(title: &str, template: &str, pattern: Option<&&str>, kinds: &str) -> Command {

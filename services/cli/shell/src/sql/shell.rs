@@ -15,7 +15,8 @@ use super::transaction::State;
 
 pub async fn run(mut session: Session, args: &SqlArgs) -> Result<()> {
     println!(
-        r"dbos sql: end statements with a semicolon. \d lists tables, \? shows help, \q quits."
+        r"dbos sql: end statements with a semicolon. \d lists tables, \? shows help, \q quits.
+\dv+ os.* lists the operating system's views in the database dbos, and \d+ os.jobs describes one."
     );
     let config = Config::builder()
         .completion_type(CompletionType::List)

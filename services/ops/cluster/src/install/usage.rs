@@ -9,7 +9,10 @@ const SAMPLES: Service = Service {
         "services/ops/cluster/src/install/0001_usage.sql",
         include_str!("0001_usage.sql"),
     )],
-    procedures: &[],
+    procedures: &[(
+        "services/ops/cluster/src/install/comments.sql",
+        include_str!("comments.sql"),
+    )],
     replaceable: &[],
 };
 

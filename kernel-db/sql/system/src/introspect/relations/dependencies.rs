@@ -269,7 +269,10 @@ pub(super) fn comments(rows: &mut Rows<'_>, catalog: &Catalog) {
     for class in selection.classes() {
         add((oid::PG_CLASS, class.oid, 0), class.comment(0));
         for (number, def) in class.columns() {
-            add((oid::PG_CLASS, class.oid, number), def.comment.as_deref());
+            add(
+                (oid::PG_CLASS, class.oid, number),
+                class.column_comment(def),
+            );
         }
     }
     for constraint in selection
