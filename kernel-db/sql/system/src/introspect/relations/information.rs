@@ -163,6 +163,8 @@ fn attributes(rows: &mut Rows<'_>, catalog: &Catalog) {
 
 fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
     for class in listed(rows.selection()) {
+        // Each answer binds a view's query, so a read-only view is asked once for all its columns.
+        let takes_writes = is_writable(catalog, class, None);
         for (number, column) in class.columns() {
             let secured = class.secured().map(|relation| relation.column(number));
             if !is_accessible(catalog, secured) {
@@ -177,7 +179,7 @@ fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
                 is_identity = column.identity.is_some(),
                 identity_cycle = false,
                 is_generated = column.generated.as_ref().map_or("NEVER", |_| "ALWAYS"),
-                is_updatable = is_writable(catalog, class, Some(&column.name)),
+                is_updatable = takes_writes && is_writable(catalog, class, Some(&column.name)),
             );
             name(rows, catalog, "table", class.schema, class.name);
             type_names(rows, catalog, "udt", column.data_type);
