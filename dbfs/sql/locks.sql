@@ -70,6 +70,20 @@ RETURNS TABLE (first_byte int8, last_byte int8, is_exclusive bool, pid int8, mou
         LIMIT 1
 $$;
 
+-- Replaces the list from which os.locks and os.waits name a mount's processes. An element has the inode,
+-- is_flock and owner of a lock, and the machine, pid, runner_pid and job of its process. That of a waiter
+-- also has the time since, and the range and mode that it wants. The login of a sandbox's mount has the job.
+CREATE OR REPLACE FUNCTION fs.note_lockers(in_home int8, in_user text, in_mount int8, in_lockers jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE fs.mount SET lockers = (
+        SELECT jsonb_agg(e || jsonb_strip_nulls(jsonb_build_object(
+                   'job', nullif(current_setting('dbos.login_job', true), ''))))
+        FROM jsonb_array_elements(in_lockers) e)
+    WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
+END
+$$;
+
 -- Does nothing on the trunk. A branch replaces it to remember the lock until its merge.
 CREATE OR REPLACE FUNCTION fs.note_lock(in_home int8, in_user text, in_inode int8, in_is_flock bool, in_first int8,
                                         in_last int8, in_exclusive bool) RETURNS void LANGUAGE plpgsql AS $$

@@ -86,6 +86,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
             ),
         ),
         sql_file!("0008_many_links.sql"),
+        sql_file!("0009_lockers.sql"),
     ],
     procedures: &[
         dbos_client::WAIT_FOR_CHANGE,
@@ -105,6 +106,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("locks.sql"),
         sql_file!("whole_files.sql"),
         sql_file!("revert.sql"),
+        sql_file!("comments.sql"),
     ],
     replaceable: &[],
 };

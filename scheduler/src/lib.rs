@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 use dbos_client::{Client, Error, FromSql, Params, Result, Row, field, first_field};
 
 pub mod jobs;
+mod processes;
 mod quiet;
 pub mod runner;
 mod schema;

@@ -46,6 +46,10 @@ pub const SERVICE: Service = Service {
         "sched.refusal",
         "sched.written",
         "sched.follower",
+        "sched.process",
+        "sched.descriptor",
+        "sched.hook",
+        "sched.hook_call",
     ],
     migrations: &[
         FILES[1],
@@ -69,6 +73,8 @@ pub const SERVICE: Service = Service {
         sql!("0019_refusals.sql"),
         sql!("0020_private_columns.sql"),
         sql!("0021_outputs.sql"),
+        sql!("0022_processes.sql"),
+        sql!("0023_hooks.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -119,16 +125,22 @@ pub const SERVICE: Service = Service {
         sql!("jobs/placement.sql"),
         sql!("jobs/preemption.sql"),
         sql!("jobs/duties.sql"),
+        sql!("jobs/hooks.sql"),
+        sql!("jobs/processes.sql"),
         sql!("jobs/old_versions.sql"),
         sql!("jobs/entry_points.sql"),
         sql!("policies/builtin.sql"),
         sql!("policies/learned.sql"),
         sql!("policies/switch.sql"),
+        sql!("comments.sql"),
+        sql!("jobs/comments.sql"),
+        dbos_client::MIGRATION_COMMENTS,
     ],
     replaceable: &[
         ("sched_fifo", "8396a7c2fb61484ceb314423d17f8326"),
         ("sched_least_loaded", "2ad38c53e7defb74e0485121c14a8847"),
         ("sched_least_loaded", "d366e9942f74ac736ada6fc035f56988"),
+        ("sched_least_loaded", "dcc34787191c40eebf675aaa522fe21c"),
         ("sched_locality", "8e5c08ccee19dacd7cc2a99a61d17dff"),
     ],
 };
@@ -161,6 +173,7 @@ pub const ACCESS: Service = Service {
         sql!("access/0012_private_variables.sql"),
         sql!("access/0013_private_rows.sql"),
         sql!("access/0014_outputs.sql"),
+        sql!("access/0015_processes.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),
@@ -169,6 +182,7 @@ pub const ACCESS: Service = Service {
         sql!("access/quotas.sql"),
         sql!("access/rollback.sql"),
         sql!("access/privileges.sql"),
+        sql!("access/comments.sql"),
     ],
     replaceable: &[],
 };

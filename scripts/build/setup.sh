@@ -68,6 +68,8 @@ if [ "$goal" = long ]; then
 fi
 # Spark's test runs in a network namespace.
 [ "$goal" != spark ] || PATH=$PATH:/usr/sbin command -v ip >/dev/null || missing+=(iproute2)
+[[ $goal != @(test|long) ]] || command -v lsof >/dev/null || missing+=(lsof)
+[[ $goal != @(test|long) ]] || command -v top >/dev/null || missing+=(procps)
 [[ $goal != @(test|long|spark|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
 [[ $goal != @(test|long) ]] || command -v faketime >/dev/null || missing+=(faketime)
 [ "$goal" != bench-mount ] || command -v ss >/dev/null || missing+=(iproute2)

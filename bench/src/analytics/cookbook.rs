@@ -27,14 +27,14 @@ const KEYS: [Key; 3] = [
 /// Each question's number in the cookbook, its name, and its sort column if rows can tie. The other
 /// questions need running services, file contents, or history.
 pub const QUESTIONS: [(u32, &str, Option<usize>); 8] = [
-    (1, "last-jobs", None),
-    (3, "waits", None),
-    (4, "failures", Some(3)),
-    (5, "usage", Some(2)),
-    (6, "per-5-min", None),
-    (8, "space", None),
-    (9, "file-types", Some(1)),
-    (10, "changed", None),
+    (9, "last-jobs", None),
+    (11, "waits", None),
+    (12, "failures", Some(3)),
+    (13, "usage", Some(2)),
+    (14, "per-5-min", None),
+    (16, "space", None),
+    (17, "file-types", Some(1)),
+    (18, "changed", None),
 ];
 
 /// What DuckDB spells differently.
@@ -72,6 +72,7 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> anyhow::Result<&'a str>
 fn on_copies(sql: &str) -> String {
     sql.replace("sched.", "")
         .replace("fs.", "")
+        .replace("os.files", "files")
         .replace("now()", NOW)
 }
 

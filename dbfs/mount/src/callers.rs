@@ -27,6 +27,13 @@ const IDLE_MAX: Duration = Duration::from_secs(3);
 /// `None` for a process of no job.
 pub(crate) type Caller = Option<Job>;
 
+/// The nearest ancestor of a process that has a runner's name.
+#[derive(Clone, Copy)]
+pub(crate) struct Runner {
+    pub pid: u32,
+    pub job: Option<Job>,
+}
+
 tokio::task_local! {
     static CURRENT: Caller;
 }
@@ -48,7 +55,7 @@ pub(crate) struct Callers {
     own: Volume,
     /// False if all requests count as the mount's own.
     is_shared: bool,
-    threads: Mutex<HashMap<u32, (Caller, Instant)>>,
+    threads: Mutex<HashMap<u32, (Option<Runner>, Instant)>>,
     /// Each with the time of its last use.
     volumes: Mutex<HashMap<Job, (Volume, Instant)>>,
 }
@@ -64,10 +71,14 @@ impl Callers {
     }
 
     pub fn of(&self, thread: u32) -> Caller {
-        self.is_shared.then(|| self.find(thread, ANCESTORS_MAX))?
+        self.is_shared.then(|| self.runner_of(thread))??.job
     }
 
-    fn find(&self, thread: u32, ancestors_left: usize) -> Caller {
+    pub fn runner_of(&self, thread: u32) -> Option<Runner> {
+        (thread != 0).then(|| self.find(thread, ANCESTORS_MAX))?
+    }
+
+    fn find(&self, thread: u32, ancestors_left: usize) -> Option<Runner> {
         let known = lock(&self.threads).get(&thread).copied();
         if let Some((caller, _)) = known.filter(|(_, at)| at.elapsed() < THREAD_AGE_MAX) {
             return caller;
@@ -75,7 +86,8 @@ impl Callers {
         let Status { name, parent, .. } = status_of(thread)?;
         // A runner goes on to other jobs, so it is not remembered.
         if name.starts_with(RUNNER_PREFIX) {
-            return job_of_runner(&name);
+            let job = job_of_runner(&name);
+            return Some(Runner { pid: thread, job });
         }
         let caller = self.find(parent, ancestors_left.checked_sub(1)?);
         lock(&self.threads).insert(thread, (caller, Instant::now()));

@@ -24,6 +24,7 @@ mod here_first;
 mod killable;
 mod leased;
 mod listings;
+mod lockers;
 mod locks;
 mod mountpoint;
 mod names;
@@ -236,6 +237,7 @@ fn start_tasks(state: &Arc<State>) -> JoinSet<()> {
     tasks.spawn(async move {
         loop {
             tokio::time::sleep(FLUSH).await;
+            flushed.report_lockers();
             flushed.start_flushing();
             flushed.end_idle_claims();
             flushed.promises.sweep();

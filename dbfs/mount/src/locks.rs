@@ -12,6 +12,7 @@ use fuser::asynchronous::{RequestContext, Result};
 use crate::errno::errno;
 use crate::file::OpenFile;
 use crate::lock;
+use crate::lockers::{self, Locker};
 use crate::state::State;
 
 /// A waiter looks for a signal this often. A release wakes it at once.
@@ -25,14 +26,18 @@ const RELEASE_GRACE: Duration = Duration::from_millis(50);
 pub(crate) struct HeldLocks {
     /// The mount id under which the locks were taken.
     mount: i64,
-    /// By `is_flock` and owner: the handle of the descriptor that took the lock.
-    owners: HashMap<(bool, i64), u64>,
+    /// By `is_flock` and owner: the handle of the descriptor that took the lock, and its process.
+    owners: HashMap<(bool, i64), (u64, Locker)>,
 }
 
 impl HeldLocks {
     /// The mount that must still exist for a write to be allowed.
     pub fn fence(&self) -> Option<i64> {
         (!self.owners.is_empty()).then_some(self.mount)
+    }
+
+    pub fn lockers(&self) -> Vec<Locker> {
+        self.owners.values().map(|(_, locker)| *locker).collect()
     }
 }
 
@@ -80,12 +85,20 @@ impl State {
             (false, true) => RELEASE_GRACE,
             (false, false) => return Err(Errno::EAGAIN),
         };
+        let locker = self.locker(&wanted);
+        let mut listed = None;
         while !self
             .try_lock(&file, handle, &self.on_mount(&file, wanted)?, wait)
             .await?
         {
             if !waits {
                 return Err(Errno::EAGAIN);
+            }
+            if listed.is_none() && locker.since.elapsed() >= lockers::AGE_MIN {
+                listed = Some((
+                    self.list_waiter(locker),
+                    self.suspend_delegation(&wanted).await,
+                ));
             }
             // The call itself is never abandoned, because it might still take the lock.
             context.interruptible(tokio::task::yield_now()).await?;
@@ -102,6 +115,7 @@ impl State {
         wait: Duration,
     ) -> Result<bool> {
         let result = self.apply_lock(wanted, wait).await;
+        let locker = self.locker(wanted);
         let mut held = lock(&file.locks);
         let key = (wanted.is_flock, wanted.owner);
         match &result {
@@ -112,7 +126,7 @@ impl State {
             // After an unknown outcome the lock may have been taken, so the close must release it.
             Ok(Some(true)) | Err(_) => {
                 held.mount = wanted.mount;
-                held.owners.insert(key, handle);
+                held.owners.entry(key).or_insert((handle, locker)).0 = handle;
             }
         }
         Ok(result.map_err(errno)?.is_some())
@@ -124,7 +138,7 @@ impl State {
             let held = lock(&file.locks);
             (held.owners.get(&(is_flock, owner)).copied(), held.mount)
         };
-        let Some(handle) = handle else {
+        let Some((handle, _)) = handle else {
             return Ok(());
         };
         let all = Lock {
@@ -145,7 +159,10 @@ impl State {
     /// Releases the locks that belong to a descriptor: its flock, and its open file description locks.
     pub async fn unlock_descriptor(&self, file: &Arc<OpenFile>, handle: u64) -> Result<()> {
         let owners = lock(&file.locks).owners.clone();
-        for (key, _) in owners.into_iter().filter(|(_, taker)| *taker == handle) {
+        for (key, _) in owners
+            .into_iter()
+            .filter(|(_, (taker, _))| *taker == handle)
+        {
             self.unlock(file, key).await?;
         }
         Ok(())

@@ -62,6 +62,7 @@ pub(crate) struct State {
     pub page_cache: PageCache,
     pub sizes: Sizes,
     pub delegations: Delegations,
+    pub lockers: crate::lockers::Lockers,
     /// An estimate of the bytes that the quota leaves for new writes. `None` without a quota.
     pub quota_left: Mutex<Option<i64>>,
     /// Bytes that are buffered or on their way to the database.
@@ -112,6 +113,7 @@ impl State {
             sizes: promises.sizes.clone(),
             promises,
             delegations: Delegations::default(),
+            lockers: Default::default(),
             contents: Contents::new(callers.clone(), known.clone()),
             scan: Scan::default(),
             callers,

@@ -67,6 +67,13 @@ impl Volume {
         self.call("return_locks", args).await.map(drop)
     }
 
+    /// `lockers` is the JSON list that `fs.note_lockers` takes.
+    pub async fn note_lockers(&self, mount: i64, lockers: &str) -> Result<()> {
+        let sql = "SELECT fs.note_lockers($1, $2, $3, $4::text::jsonb)";
+        let args: Params<'_> = &[&mount, &lockers];
+        self.send_alone(sql, &self.with_owner(args)).await.map(drop)
+    }
+
     /// In a branch: remembers a lock for the merge, as [`Volume::set_lock`] does.
     pub async fn note_lock(&self, lock: &Lock) -> Result<()> {
         let args: Params<'_> = &[

@@ -45,7 +45,10 @@ DECLARE
     until   timestamptz;
     retry   timestamptz;  -- of a first delivery
     wake    timestamptz;
-    nonce   text := right(gen_random_uuid()::text, 12);
+    -- os.consumers reads the connection, the job and the task from the token.
+    nonce   text := concat(right(gen_random_uuid()::text, 12), '-', pg_backend_pid(), '-', translate(left(concat(
+                        coalesce(nullif(current_setting('dbos.login_job', true), ''), current_setting('dbos.job', true)),
+                        '/' || current_setting('dbos_task.index', true)), 50), '/.@', '-'));
     prefix  text := in_shard || '@';
     suffix  text := '.' || nonce;
     swept   int4;

@@ -14,6 +14,12 @@ use crate::error::{Error, Notice, Result};
 const CHANGE_SEVERITY: &str = "SET";
 const LOCAL_CHANGE_SEVERITY: &str = "SET LOCAL";
 
+/// The index of the task for which a connection acts. Any server accepts a setting with this prefix.
+pub const TASK_INDEX: &str = "dbos_task.index";
+
+/// The commit stamp of the earlier time that a statement reads.
+pub const PAST_STAMP: &str = "dbos.past_stamp";
+
 /// A setting that only the startup message can give. It takes the place of `dbos.job`.
 pub const LOGIN_JOB: &str = "dbos.login_job";
 /// A startup option that keeps a connection within its database. Its value names a role, or is empty.

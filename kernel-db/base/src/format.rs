@@ -34,6 +34,8 @@ pub enum Format {
     RollbackAmendments,
     /// `Table::irreversible`.
     IrreversibleTables,
+    /// `Table::transient`.
+    TransientTables,
     /// The home slots of databases, tables and sequences, and `Layout::table_move`.
     HomeSlots,
     /// `Meta::since` in the catalogue.
@@ -73,6 +75,7 @@ impl Format {
             Self::TimeoutQuotas => 16,
             Self::RollbackAmendments => 16,
             Self::IrreversibleTables => 16,
+            Self::TransientTables => 16,
             Self::HomeSlots => 16,
             Self::RightStarts => 16,
             Self::Notes => 16,

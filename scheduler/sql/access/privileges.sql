@@ -21,7 +21,9 @@ $$;
 SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_output', 'expire',
                                  'purge', 'purge_output', 'tick', 'ahead', 'renew',
                                  'advance_reserved_ids', 'duties', 'report_duty', 'keep_versions',
-                                 'rest', 'beat', 'note_error', 'gets_login']);
+                                 'rest', 'beat', 'note_error', 'gets_login', 'set_hostname',
+                                 'store_processes', 'sweep_processes', 'claim_hook_calls', 'run_hook',
+                                 'note_hook_error']);
 
 -- Each of these begins with sched.authorize, or with one of the hooks beside it.
 SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
@@ -55,7 +57,7 @@ DECLARE
         'why_over_quota', 'quota_key', 'present_name', 'require_readable', 'heard_at', 'lease_end',
         'entry_fingerprint', 'has_reads', 'owns', 'store_outputs', 'store_file_outputs', 'file_outputs',
         'written_entries',
-        'is_bytecode', 'content_digest', 'relatives', 'differences'];
+        'is_bytecode', 'content_digest', 'relatives', 'differences', 'reasons'];
     is_first bool := NOT EXISTS (SELECT FROM pg_proc WHERE oid = 'sched.sync'::regproc
                                  AND strpos(proacl::text, 'dbos_worker=') > 0);
     opened text;
@@ -76,5 +78,7 @@ GRANT EXECUTE ON FUNCTION
     sched.expire, sched.purge, sched.purge_output, sched.task_owner, sched.add_output_reader,
     sched.open_login, sched.drop_expired_logins, sched.align_logins, sched.renew,
     sched.advance_reserved_ids, sched.task_terms, sched.duties, sched.report_duty,
-    sched.keep_versions, sched.open_duty_login, sched.rest, sched.beat, sched.note_error
+    sched.keep_versions, sched.open_duty_login, sched.rest, sched.beat, sched.note_error,
+    sched.set_hostname, sched.store_processes, sched.sweep_processes, sched.claim_hook_calls,
+    sched.run_hook, sched.note_hook_error
 TO dbos_worker;

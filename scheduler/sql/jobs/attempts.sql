@@ -124,6 +124,7 @@ DECLARE
     outcome  text;
     run_s    float8;
     complete bool;
+    hook     text;
 BEGIN
     DELETE FROM sched.running x
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index
@@ -158,6 +159,10 @@ BEGIN
     VALUES (in_pool, in_job_id, in_task_index, in_attempt, j.user_name, in_worker_id, r.cpus,
         r.started_at, in_now, reason, in_exit_code, in_signal, in_cpu_s, in_peak_memory, enforced,
         in_detail);
+    FOR hook IN SELECT h.name FROM sched.hook h WHERE h.pool = in_pool LOOP
+        INSERT INTO sched.hook_call (pool, name, job_id, task_index, attempt, ended_at, due_at)
+        VALUES (in_pool, hook, in_job_id, in_task_index, in_attempt, in_now, '-infinity') ON CONFLICT DO NOTHING;
+    END LOOP;
     -- Only a run that the scheduler did not interrupt says how long such tasks take.
     complete := j.kind <> 'service' AND reason IN ('exit', 'signal', 'time_limit');
     UPDATE sched.account a SET cpus = a.cpus - r.cpus, updated_at = in_now,

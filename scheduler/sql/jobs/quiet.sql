@@ -25,6 +25,7 @@ BEGIN
         OR EXISTS (SELECT 1 FROM sched.refusal f WHERE f.pool = in_pool)
         OR EXISTS (SELECT 1 FROM sched.notice n WHERE n.pool = in_pool
                    AND (n.retry_at IS NULL OR n.retry_at <= now()))
+        OR EXISTS (SELECT 1 FROM sched.hook_call c WHERE c.pool = in_pool AND c.due_at <= now())
         OR EXISTS (SELECT 1 FROM sched.service s WHERE s.pool = in_pool)
         OR EXISTS (SELECT 1 FROM sched.cron c WHERE c.pool = in_pool AND c.next_at <= now()
                    AND NOT sched.is_inherited(c.enabled_at))

@@ -55,7 +55,7 @@ BEGIN
             (SELECT string_agg(', ' || r.key || '=' || r.value, '')
              FROM jsonb_each_text(q.resources) r WHERE r.value <> '0'),
             CASE WHEN q.is_restricted THEN ', on the workers that its placement allows' END,
-            '; tasks ahead of it: ', in_ahead,
+            '; tasks ahead of it: ' || in_ahead,
             CASE WHEN p.reserved_job_id = in_job_id THEN '; workers are reserved for it'
                  ELSE '; workers are reserved for job ' || p.reserved_job_id END,
             '; the policy is ', p.policy,
@@ -77,15 +77,24 @@ BEGIN
 END
 $$;
 
--- One row for each of the first 20 queued and the first 20 dependent tasks or ranges of a job.
 CREATE OR REPLACE FUNCTION sched.why(in_pool int4, in_job_id int8)
+RETURNS TABLE (task_index int8, tasks int8, reason text, ahead int8, explanation text)
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.require_job(in_pool, in_job_id);
+    RETURN QUERY SELECT * FROM sched.reasons(in_pool, in_job_id, true);
+END
+$$;
+
+-- One row for each of the first 20 queued and the first 20 dependent tasks or ranges of a job. Counting
+-- the tasks ahead may read the whole queue.
+CREATE OR REPLACE FUNCTION sched.reasons(in_pool int4, in_job_id int8, in_counts_ahead bool)
 RETURNS TABLE (task_index int8, tasks int8, reason text, ahead int8, explanation text)
 LANGUAGE plpgsql AS $$
 DECLARE
     j record;
     q record;
 BEGIN
-    PERFORM sched.require_job(in_pool, in_job_id);
     SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     RETURN QUERY
     SELECT NULL::int8, j.tasks, 'dependency', NULL::int8,
@@ -135,7 +144,9 @@ BEGIN
             explanation := sched.why_over_quota(in_pool, q.user_name, q.cpus, q.members);
         ELSIF explanation IS NULL THEN
             reason := 'queue';
-            ahead := sched.ahead(in_pool, in_job_id, q.task_index);
+            IF in_counts_ahead THEN
+                ahead := sched.ahead(in_pool, in_job_id, q.task_index);
+            END IF;
             explanation := sched.why_queued(in_pool, in_job_id, q.task_index, ahead);
         END IF;
         RETURN NEXT;

@@ -117,3 +117,18 @@ pub fn confine(command: &mut Command, cgroup_procs: Option<File>, limits: Vec<(R
     // SAFETY: between fork and exec the closure makes only system calls, and does not allocate.
     unsafe { command.pre_exec(enter) };
 }
+
+/// The time for which all threads of a process have run, to the nanosecond. `None` if it has ended.
+pub fn processor_time(pid: i32) -> Option<Duration> {
+    let mut clock = 0;
+    let mut time = libc::timespec {
+        tv_sec: 0,
+        tv_nsec: 0,
+    };
+    // SAFETY: each call writes only to the variable that it gets.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(pid, &raw mut clock) == 0
+            && libc::clock_gettime(clock, &raw mut time) == 0
+    };
+    is_read.then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
+}

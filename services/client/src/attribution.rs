@@ -8,11 +8,20 @@ use crate::login::options::select;
 pub const VARIABLE: &str = "PGOPTIONS";
 
 const JOB: &str = "dbos.job";
+/// Any server accepts a setting with this prefix.
+pub const TASK_INDEX: &str = "dbos_task.index";
 /// A connection that lost this setting would write to the trunk, so it travels with the others.
 const BRANCH: &str = "dbos.branch";
 /// It decides whether a connection may write, so it travels too.
 const READ_ONLY: &str = "default_transaction_read_only";
-const SETTINGS: [&str; 5] = [JOB, "dbos.workflow", "dbos.mount", BRANCH, READ_ONLY];
+const SETTINGS: [&str; 6] = [
+    JOB,
+    TASK_INDEX,
+    "dbos.workflow",
+    "dbos.mount",
+    BRANCH,
+    READ_ONLY,
+];
 
 /// A job's pool and id.
 pub type Job = (i32, i64);
@@ -38,17 +47,26 @@ pub fn job_of_runner(name: &str) -> Option<Job> {
     pool.parse().ok().zip(id.parse().ok())
 }
 
-/// `options` with this job in place of any other.
+/// `options` with this job in place of any other, and without a task.
 pub fn with_job(options: &str, pool: i32, job_id: i64) -> String {
-    let others = select(options, |name| name != JOB);
+    let others = select(options, |name| ![JOB, TASK_INDEX].contains(&name));
     format!("{others} -c {JOB}={pool}/{job_id}")
         .trim_start()
         .to_owned()
 }
 
-/// `options` without its job and its branch, or `None` if nothing else is left.
+/// As [`with_job`], for one task of the job.
+pub fn with_task(options: &str, job: Job, task_index: i64) -> String {
+    format!(
+        "{} -c {TASK_INDEX}={task_index}",
+        with_job(options, job.0, job.1)
+    )
+}
+
+/// `options` without its job, its task and its branch, or `None` if nothing else is left.
 pub fn without_job(options: &str) -> Option<String> {
-    Some(select(options, |name| name != JOB && name != BRANCH)).filter(|rest| !rest.is_empty())
+    let rest = select(options, |name| ![JOB, TASK_INDEX, BRANCH].contains(&name));
+    Some(rest).filter(|rest| !rest.is_empty())
 }
 
 /// The part of `PGOPTIONS` that applies even if a connection string has its own `options`.

@@ -29,8 +29,12 @@ pub fn memory() -> u64 {
     limits.fold(total_kib.unwrap_or(0) << 10, u64::min)
 }
 
+pub fn hostname() -> String {
+    let host = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    host.trim().to_owned()
+}
+
 /// The host's name and this process's id.
 pub fn process_name() -> String {
-    let host = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    format!("{}:{}", host.trim(), std::process::id())
+    format!("{}:{}", hostname(), std::process::id())
 }

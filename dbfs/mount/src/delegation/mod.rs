@@ -125,6 +125,18 @@ impl State {
         }
     }
 
+    /// Stores the file's locks one by one until the result is dropped, so that `os.waits` finds the
+    /// holder of an awaited range.
+    pub async fn suspend_delegation(&self, wanted: &Lock) -> impl Send + use<> {
+        let file = self.delegations.of(wanted);
+        let request = Arc::clone(&file.requests);
+        // After an error, `keep` tries again.
+        let _ = self
+            .return_delegation(&file, &mut *file.delegation.lock().await)
+            .await;
+        (file, request)
+    }
+
     async fn note_for_merge(&self, delegation: &mut Delegation, wanted: &Lock) -> Result<()> {
         let range = (wanted.first, wanted.last, wanted.exclusive);
         if self.records_reads && wanted.exclusive.is_some() && !delegation.noted.contains(&range) {

@@ -403,6 +403,10 @@ pub trait Transaction: Send + Sync {
     fn account(&self) -> Option<u32> {
         None
     }
+    /// The [`Context::pid`] of its client, or 0.
+    fn pid(&self) -> i32 {
+        0
+    }
     /// Short text for dbos.statements and traces.
     fn label(&self) -> &str {
         ""

@@ -4,16 +4,59 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 
 use super::{ClusterStatus, int4, int8, text};
+use kernel_base::context::TASK_INDEX;
 use kernel_base::locks::{ADVISORY, LockMode};
 use kernel_pg_server::ConnInfo;
 use kernel_sql::Value;
 use kernel_sql::audit::without_password;
+use kernel_sql::catalog::Key;
+use kernel_sql::schema::catalog_lock_key;
 
 impl ClusterStatus {
     /// This loop's rows of [`kernel_sql::cluster::ACTIVITY`].
     pub(super) fn activity_rows(&self) -> Vec<Vec<Value>> {
         let connections = self.connections.list();
         connections.iter().map(|info| activity(info)).collect()
+    }
+
+    /// This loop's rows of `dbos.connections`.
+    pub(super) fn label_rows(&self) -> Vec<Vec<Value>> {
+        let row = |info: &ConnInfo| {
+            let context = info.context();
+            let labels = [
+                context.job(),
+                context.setting(TASK_INDEX),
+                context.setting("dbos.mount"),
+            ];
+            let labels =
+                labels.map(|label| label.map_or(Value::Null, |text| truncated(text).into()));
+            Vec::from_iter([Value::Int4(info.pid)].into_iter().chain(labels))
+        };
+        let connections = self.connections.list();
+        connections.iter().map(|info| row(info)).collect()
+    }
+
+    /// The rows of `dbos.waiters`.
+    pub(super) async fn waiter_rows(&self) -> Vec<Vec<Value>> {
+        let waiters = self.txns.change_waiters().await;
+        let catalog = self.schema.catalog();
+        let now_us = self.cluster.txn_env(None).wall_us;
+        let rows = waiters.into_iter().map(|waiter| {
+            let role = catalog.role_by_oid(waiter.account);
+            // The name of a line begins with the oid of its database.
+            let name = String::from_utf8_lossy(waiter.line.as_deref().unwrap_or_default());
+            let line = name.split_once(' ').and_then(|(database, line)| {
+                Some((catalog.object(database.parse().ok()?)?.name(), line))
+            });
+            vec![
+                Value::Int4(waiter.pid),
+                role.map_or(Value::Null, |role| role.name.as_str().into()),
+                line.map_or(Value::Null, |(database, _)| database.into()),
+                line.map_or(Value::Null, |(_, line)| line.into()),
+                Value::Timestamptz(now_us.saturating_sub_unsigned(waiter.waited_us)),
+            ]
+        });
+        rows.collect()
     }
 
     /// This loop's rows of [`kernel_sql::cluster::DATABASE_COUNTS`].
@@ -69,7 +112,14 @@ impl ClusterStatus {
     /// several partitions has one row.
     pub async fn lock_rows(&self) -> Vec<Vec<Value>> {
         let (mut rows, mut listed) = (Vec::new(), HashSet::new());
-        for lock in self.txns.locks().await {
+        for mut lock in self.txns.locks().await {
+            if let Some(table) = self
+                .defined_table(&lock.span.from)
+                .filter(|_| !lock.granted)
+            {
+                lock.table = table;
+                lock.whole_table = true;
+            }
             let is_exclusive = !matches!(lock.mode, LockMode::KeyShare | LockMode::Share);
             let kind = (lock.whole_table, is_exclusive, lock.granted);
             let advisory = Some(lock.span.from).filter(|key| key.starts_with(ADVISORY));
@@ -88,6 +138,13 @@ impl ClusterStatus {
             ]);
         }
         rows
+    }
+
+    /// The storage id of the table whose definition `key` locks. DDL and LOCK TABLE wait there first.
+    fn defined_table(&self, key: &[u8]) -> Option<u32> {
+        let object = Key(u64::from_be_bytes(*key.last_chunk()?));
+        let oid = object.oid().filter(|_| catalog_lock_key(object) == key)?;
+        Some(self.schema.catalog().table_by_oid(oid)?.id)
     }
 
     /// The cluster's rows of [`kernel_sql::cluster::BLOCKERS`].

@@ -208,6 +208,9 @@ impl ClusterStatus {
             table("statements", statements),
             table(ACTIVITY, activity),
         ];
+        if tables.iter().any(|table| table == "connections") {
+            parts.push(table("connections", self.label_rows()));
+        }
         parts.extend(self.loop_statistics(tables));
         NodeStatus { tables: parts }
     }

@@ -83,6 +83,10 @@ impl Lines {
         None
     }
 
+    pub fn name_of(&self, id: u64) -> Option<&Bytes> {
+        self.members.get(&id)
+    }
+
     fn line_of(&mut self, id: u64) -> Option<&mut Line> {
         self.lines.get_mut(self.members.get(&id)?)
     }

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use kernel_base::transaction::Line;
 
 use super::lines::Lines;
-use super::replica::Request;
+use super::replica::{Request, Task};
 use super::standing::StandingCalls;
 use super::watches::{Change, Watches};
-use crate::txn::messages::Span;
+use crate::txn::messages::{ChangeWaiter, Span};
 
 /// A request of another node's client waits here for a change for so many microseconds at most; then its gateway sends it
 /// again, if that client is still there. Long beside a round trip, short beside what a person does next.
@@ -170,6 +170,25 @@ impl Waits {
             }
         }
         (over, again)
+    }
+
+    /// The requests that wait for a change, apart from standing calls outside a line.
+    pub fn listed(&self, now_us: u64) -> Vec<ChangeWaiter> {
+        let waiter = |watching: &Watching| {
+            let request = &watching.request;
+            let txn = match &request.task {
+                Task::Run(txn) => txn,
+                Task::Stand(standing) => &standing.txn,
+                Task::Txn(_) | Task::Shipped(_) => return None,
+            };
+            Some(ChangeWaiter {
+                pid: txn.pid(),
+                account: txn.account()?,
+                line: self.lines.name_of(request.id).cloned(),
+                waited_us: request.waited.us + now_us.saturating_sub(watching.since_us),
+            })
+        };
+        self.watching.values().filter_map(waiter).collect()
     }
 
     /// Those whose client has given up.

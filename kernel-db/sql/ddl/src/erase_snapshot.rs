@@ -6,8 +6,9 @@ use super::Change;
 use super::buffer::{Buffer, RowChange, without_reactions};
 use super::erase_restored::repeat_erasures;
 use super::schema::object_key;
+use kernel_base::branch::Pages;
 use kernel_base::error::Result;
-use kernel_base::transaction::{Store, TxnEnv};
+use kernel_base::transaction::{RowWrite, Store, TxnEnv};
 use kernel_sql_engine::catalog::{Catalog, Object, Table, oid};
 use kernel_sql_types::admin::{Erasure, MarkedTable};
 use kernel_sql_types::quote::qualified;
@@ -38,6 +39,16 @@ pub fn erase_in_snapshot(
     let mut changed = Change::apart(&catalog, &mut buffer, env, |change| {
         repeat_erasures(change, &erasures)
     })?;
+    let is_transient = |table: &Table| {
+        let today = now.table_by_oid(table.object_id());
+        table.transient || today.is_some_and(|today| today.transient)
+    };
+    for table in then.all_tables().filter(|table| is_transient(table)) {
+        let bounds = [table.id, table.id + 1].map(|id| id.to_be_bytes().to_vec());
+        for (key, _) in Pages::new(bounds.into(), None).collect(&mut buffer)? {
+            buffer.write(&key, None, RowWrite::Delete)?;
+        }
+    }
     let rows = buffer.into_changes(then)?;
     let mut objects = Vec::new();
     for oid in changed.take_changed() {

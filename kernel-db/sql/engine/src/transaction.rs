@@ -157,6 +157,10 @@ impl Transaction for SqlTransaction {
         self.context.as_deref().map(Context::account)
     }
 
+    fn pid(&self) -> i32 {
+        self.context.as_ref().map_or(0, |context| context.pid)
+    }
+
     fn may_wait(&self) -> bool {
         let first = self.statements.first();
         first.is_some_and(|(first, _)| first.has_waited.load(Ordering::Relaxed))

@@ -20,6 +20,7 @@ use super::sandbox::{self, Access, Files, Identity, Sandboxes, Spares};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
 use crate::jobs::spec::MOUNTS;
+use crate::processes::SandboxFiles;
 use crate::runner::{Amendments, Cause, Deadline, Ended, Link, Output, Runners, Share, Start};
 use crate::steps::pmi::Abort;
 use crate::worker::may_pass;
@@ -40,7 +41,7 @@ pub struct Context {
     pub replica_defaults: ReplicaDefaults,
     pub task_url: TaskUrl,
     pub logins: Logins,
-    pub attempts: super::usage::Attempts,
+    pub attempts: super::running::Attempts,
     pub sandboxes: Sandboxes,
     pub spare_mounts: Spares,
     pub has_provenance: OnceCell<bool>,
@@ -128,6 +129,7 @@ struct Prepared {
     access: Option<Access>,
     atomic: Option<Atomic>,
     member: Option<Member>,
+    sandbox_files: Option<SandboxFiles>,
     _allocation: Allocation,
     _processors: Option<Share>,
 }
@@ -170,6 +172,7 @@ async fn prepare(
     }
     let member = allocation.enter(context, order, &mut start).await?;
     let (mut access, mut atomic) = (None, None);
+    let mut sandbox_files = None;
     if let Some(mut wanted) = wanted {
         wanted.service = sandbox::service(order, &context.host, check.as_ref());
         sandbox::choose_account(&mut start);
@@ -178,9 +181,14 @@ async fn prepare(
             login: owner.as_ref().map(|owner| owner.login().clone()),
             owner: owner.as_ref().map(|owner| owner.role.clone()),
             job: Some(format!("{}/{}", context.jobs.pool(), order.id.job_id)),
+            task_index: Some(order.id.task_index),
             branch,
             ..Identity::of(&context.runners)?
         };
+        sandbox_files = identity.label().map(|label| SandboxFiles {
+            user: label.user,
+            is_in_branch: is_atomic || identity.branch.is_some(),
+        });
         if is_atomic {
             let mut begun =
                 Atomic::begin(context, order.id, identity, start.time_limit, is_reviewed).await?;
@@ -210,6 +218,7 @@ async fn prepare(
         access,
         atomic,
         member,
+        sandbox_files,
         _allocation: allocation,
         _processors: share,
     })
@@ -334,6 +343,7 @@ async fn supervise(
         start,
         check,
         member,
+        sandbox_files,
         ..
     } = prepared;
     let (stop, amendments) = steering;
@@ -365,7 +375,9 @@ async fn supervise(
     };
     let mut runner = context.runners.take(Output::Piped, &start)?;
     runner.link.amendments = Some(amendments);
-    context.attempts.begin(order.id, runner.link.pid);
+    context
+        .attempts
+        .begin(order.id, runner.link.pid, sandbox_files);
     let (finished, has_finished) = oneshot::channel();
     let process = async {
         let ended = tokio::select! {

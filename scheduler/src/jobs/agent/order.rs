@@ -251,7 +251,8 @@ impl Order {
     pub fn attribute(&self, start: &mut Start, pool: i32) -> serde_json::Result<()> {
         let name = attribution::VARIABLE;
         let options = super::allocation::variable(start, name)?;
-        let options = attribution::with_job(&options.unwrap_or_default(), pool, self.id.job_id);
+        let job = (pool, self.id.job_id);
+        let options = attribution::with_task(&options.unwrap_or_default(), job, self.id.task_index);
         start.variables.insert(name.into(), options);
         Ok(())
     }

@@ -105,6 +105,8 @@ impl<'a> Session<'a> {
             never = lease.renew_when_late(&context.jobs, worker_id) => match never {},
             never = super::duties::run(&context) => match never {},
             never = super::usage::run(&context, options) => match never {},
+            never = super::processes::run(&context, worker_id) => match never {},
+            never = super::hooks::run(&context.jobs) => match never {},
             never = login::follow_owners(&context) => match never {},
             _ = abort.wait_for(|mode| *mode == Mode::Abort) => {}
         }

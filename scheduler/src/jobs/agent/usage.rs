@@ -2,36 +2,15 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
 use serde_json::Value;
 
 use super::Options;
 use super::attempt::Context;
 use super::order::AttemptId;
+use super::running::Attempts;
 use crate::usage::{self, Connections, Meter, Recorder};
-
-/// A younger attempt counts only for its worker, so that short tasks leave no rows.
-const AGE_MIN: Duration = Duration::from_secs(2);
-
-/// The runner's process id and the start of each running attempt.
-#[derive(Default)]
-pub struct Attempts(Mutex<HashMap<AttemptId, (i32, Instant)>>);
-
-impl Attempts {
-    pub fn begin(&self, id: AttemptId, runner: i32) {
-        self.all().insert(id, (runner, Instant::now()));
-    }
-
-    pub fn end(&self, id: AttemptId) {
-        self.all().remove(&id);
-    }
-
-    fn all(&self) -> MutexGuard<'_, HashMap<AttemptId, (i32, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 struct Meters {
     name: String,
@@ -48,19 +27,14 @@ impl Meters {
                 used.sample("pool", 0, ""),
             ]);
         }
-        let mut running = attempts.all().clone();
-        running.retain(|_, (_, started)| started.elapsed() >= AGE_MIN);
+        let running = attempts.lasting();
         self.tasks.retain(|id, _| running.contains_key(id));
-        for (id, (runner, started)) in running {
+        for (id, attempt) in running {
             let meter = self
                 .tasks
                 .entry(id)
-                .or_insert_with(|| Meter::of_task(runner, started));
-            // The runner may have begun another task meanwhile.
-            if let Some(used) = meter
-                .read(&open)
-                .filter(|_| attempts.all().contains_key(&id))
-            {
+                .or_insert_with(|| Meter::of_task(attempt.runner, attempt.started));
+            if let Some(used) = meter.read(&open).filter(|_| attempts.is_running(id)) {
                 samples.push(used.sample("task", id.job_id, &id.task_index.to_string()));
                 samples.push(used.sample("job", id.job_id, ""));
             }

@@ -22,6 +22,7 @@ const SAME_PATHS_MAX: usize = 64;
 pub struct FileMounts(Vec<FileMount>);
 
 struct FileMount {
+    id: u64,
     point: PathBuf,
     /// The directory of the mount that a bind mount shows, as a relative path.
     root: PathBuf,
@@ -48,6 +49,7 @@ impl FileMount {
         }
         let kind = str::from_utf8(fields[separator + 1]).ok();
         Some(Self {
+            id: str::from_utf8(fields[0]).ok()?.parse().ok()?,
             point: unescaped(fields.get(4)?),
             root: unescaped(fields.get(3)?.strip_prefix(b"/")?),
             is_read_only: fields.get(5)?.starts_with(b"ro"),
@@ -65,6 +67,17 @@ impl FileMounts {
     pub fn parse(table: &[u8]) -> Self {
         let lines = table.split(|byte| *byte == b'\n');
         Self(lines.filter_map(FileMount::parse).collect())
+    }
+
+    /// For a file on the mount with this id: that mount's label, and the file's path in the user's tree.
+    pub fn locate(&self, id: u64, file: &Path) -> Option<(Option<&MountLabel>, PathBuf)> {
+        let mount = self.0.iter().find(|mount| mount.id == id)?;
+        let label = mount.label.as_ref();
+        let top = Path::new(label.map_or("/", |label| &label.directory));
+        let path = top
+            .join(&mount.root)
+            .join(file.strip_prefix(&mount.point).ok()?);
+        Some((label, path.components().collect()))
     }
 
     /// The lines of this process's table that describe mounts of `cluster`.

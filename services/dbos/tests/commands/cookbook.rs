@@ -5,14 +5,22 @@ use testkit::manual::{Example, cluster, page};
 const COOKBOOK: &str = "docs/guides/cookbook.md";
 
 /// For each question, text that its CSV result contains. Job 1 and `/hello.txt` are the README's.
-const ANSWERS: [&str; 20] = [
+const ANSWERS: [&str; 27] = [
+    ",sleeping,flock site.lock true\n",
+    ",flock\n",
+    "/site.lock\n",
+    ",t,0,/",
+    ",tcp,127.0.0.1,",
+    "\nfile,web-0,",
+    "\nstuck,dbos,",
+    ",flock site.lock python3 -m http.server",
     "\n1,sh,succeeded,00:0",
-    "\n3,tomorrow,time,starts at ",
+    "\n3,tomorrow,starts at ",
     "median,p99\n00:0",
     "\nfalse,exit,1,1\n",
     ",2,",
     "since,ended\n",
-    "\nnode-1,ready,0,0,",
+    "\nnode-1,ready,2,1,",
     "\ndbos,3,29 bytes",
     "\ntxt,29",
     "\ndbos,/hello.txt,",
@@ -24,8 +32,7 @@ const ANSWERS: [&str; 20] = [
     "\naudit,logins.>,1",
     "\n1,t,",
     "\nlocalized_file,",
-    "\"SELECT pid, application_name",
-    "\n1,3",
+    "\"SELECT connection_id, c.job_id",
 ];
 
 #[test]
@@ -41,8 +48,10 @@ fn each_question_is_answered() {
     let queries: Vec<&str> = blocks.filter_map(|b| b.split("\n```").next()).collect();
     assert_eq!(queries.len(), ANSWERS.len());
     let wrong = queries.iter().zip(ANSWERS).filter_map(|(query, answer)| {
+        // The cluster is younger than two minutes.
+        let query = query.replace("'-2m'", "'-10ms'");
         let ended = home
-            .command(&["sql", "--csv", "-c", query])
+            .command(&["sql", "--csv", "-c", &query])
             .output()
             .unwrap();
         let printed = String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap();

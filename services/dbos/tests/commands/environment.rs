@@ -121,7 +121,7 @@ fn every_connection_has_the_users_settings_and_the_services_work_under_them() {
     // The worker has none of the variables of the shell that has started it.
     let script = "echo $PGTZ $PGOPTIONS";
     let inherited = run(&["run", "--no-env", "--", "sh", "-c", script]);
-    assert_eq!(inherited, "-c dbos.job=0/1");
+    assert_eq!(inherited, "-c dbos.job=0/1 -c dbos_task.index=0");
 
     let server = format!("postgres://127.0.0.1:{}", home.port());
     let login = [("PGUSER", "ann"), ("PGDATABASE", "shop")];

@@ -8,9 +8,10 @@ use crate::kernel::Kernel;
 pub const PURPOSE: &str = "dbos.purpose";
 
 /// The kernel's session holds these.
-const FORWARDED: [&str; 5] = [
+const FORWARDED: [&str; 6] = [
     PURPOSE,
     "dbos.job",
+    "dbos_task.index",
     "dbos.workflow",
     "provenance.partial",
     "application_name",

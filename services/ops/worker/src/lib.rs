@@ -24,7 +24,7 @@ use std::time::Duration;
 use dbos_client::{CREDENTIAL_VARIABLES, Client, Login, first_field};
 use dbos_cluster::background::{self, KEY, POOL, SLOTS};
 use dbos_cluster::{ClusterSpec, Target};
-use dbos_operation::service::client_at;
+use dbos_operation::service;
 use dbos_operation::{Failure, Interrupts, Result, Servers, machine, notify, program};
 use futures::future::LocalBoxFuture;
 use provenance::alerts;
@@ -177,16 +177,24 @@ pub fn run_in_background<'a>(
 }
 
 /// The worker takes its tasks through `urls`, which may name another role than the target's.
-async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Totals> {
+async fn run_as(urls: Vec<String>, mut options: Options, role: Role) -> Result<Totals> {
+    let name = options.name.get_or_insert_with(machine::process_name);
+    // `os.connections` finds the worker by this name.
+    let client_options = dbos_client::Options {
+        application_name: format!("dbos worker {}/{name}", options.pool),
+        ..service::options()
+    };
+    let servers = service::servers(&urls)?;
+    let connect = || service::connect_to(&servers, &options.target, client_options.clone());
     let cgroup = delegation(&options)?;
     let processors = options
         .confine_cpus
         .then(scheduler::runner::Processors::own);
-    let client = client_at(&urls, &options.target).await?;
+    let client = connect().await?;
     let task_client = if role == (Role::Background { takes_tasks: false }) {
         client.clone()
     } else {
-        client_at(&urls, &options.target).await?
+        connect().await?
     };
     let logins = Arc::new(TaskLogins::new(&urls, &options.target, client.kind())?);
     let host = relay::SandboxHost::new(&client, &urls, &options.target)?;
@@ -367,7 +375,7 @@ impl Worker {
         }
         let agent = agent::Options {
             offer: Offer {
-                name: Some(options.name.clone().unwrap_or_else(machine::process_name)),
+                name: options.name.clone(),
                 host: options.address.clone(),
                 cpus: options
                     .cpus

@@ -131,5 +131,5 @@ def _belongs_to_task(name: str, value: str) -> bool:
 
 def _without_job(options: str) -> str:
     arguments = re.findall(r"(?:-c\s+)?(?:\\.|\S)+", options)
-    own = re.compile(r"(-c\s*|--)dbos\.(job|branch)=", re.IGNORECASE)
+    own = re.compile(r"(-c\s*|--)(dbos\.(job|branch)|dbos_task\.index)=", re.IGNORECASE)
     return " ".join(argument for argument in arguments if not own.match(argument))

@@ -188,6 +188,9 @@ impl Gateway {
             None => snapshots.offer_present(&mut store, today),
         }
         move_clock(&mut env, read);
+        if let Some(context) = &mut env.context {
+            Arc::make_mut(context).put(kernel_base::context::PAST_STAMP, Some(ts.to_string()));
+        }
         Ok(Snapshot {
             store,
             env,

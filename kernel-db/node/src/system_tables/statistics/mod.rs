@@ -67,6 +67,7 @@ impl ClusterStatus {
                     statements::rows(gather(STATEMENT_PARTS).await, &self.schema.catalog())
                 }
                 "node_health" => self.health_rows().await,
+                "waiters" => self.waiter_rows().await,
                 "zones" => self.zone_rows(),
                 LAST_NODE => vec![self.last_node_row().await],
                 LOG_FILES => self.log_file_rows().await,

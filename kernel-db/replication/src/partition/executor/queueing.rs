@@ -202,6 +202,7 @@ impl<S: StateStore> Executor<S> {
             term: self.term,
             waiters: self.queues.iter().filter_map(waiter).collect(),
             held,
+            change_waiters: Vec::new(),
         }
     }
 

@@ -66,7 +66,10 @@ impl<S: StateStore> Executor<S> {
                 None => return self.tell(id, Answer::Done(Nothing {}), out),
             },
             Work::Inspect(inspect) => {
-                let table = self.lock_table(config.group, inspect.held);
+                let mut table = self.lock_table(config.group, inspect.held);
+                if inspect.held {
+                    table.change_waiters = self.waits.listed(now.mono_us);
+                }
                 Ok(Step::Leased(Answer::LockTable(table)))
             }
             Work::Interrupt(interrupt) => {

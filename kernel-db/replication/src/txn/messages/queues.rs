@@ -160,6 +160,20 @@ pub struct HeldLock {
     pub mode: i32,
 }
 
+/// A client's request that waits for a change of rows.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ChangeWaiter {
+    #[prost(int32, tag = "1")]
+    pub pid: i32,
+    /// As `Context::account`.
+    #[prost(uint32, tag = "2")]
+    pub account: u32,
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub line: Option<Bytes>,
+    #[prost(uint64, tag = "4")]
+    pub waited_us: u64,
+}
+
 /// A leader's locks at one moment.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LockTable {
@@ -169,4 +183,7 @@ pub struct LockTable {
     pub waiters: Vec<Waiter>,
     #[prost(message, repeated, tag = "3")]
     pub held: Vec<HeldLock>,
+    /// Empty unless the held locks are listed. Older leaders leave it empty.
+    #[prost(message, repeated, tag = "4")]
+    pub change_waiters: Vec<ChangeWaiter>,
 }

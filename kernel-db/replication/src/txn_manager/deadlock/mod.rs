@@ -23,7 +23,8 @@ use futures::future::join_all;
 use super::TxnManager;
 use super::env::before;
 use crate::txn::messages::{
-    Answer, Inspect, LockMode, LockTable, Span, TxnId, Work, locked_table, user_table_of,
+    Answer, ChangeWaiter, Inspect, LockMode, LockTable, Span, TxnId, Work, locked_table,
+    user_table_of,
 };
 use kernel_base::injected_bugs::InjectedBug;
 
@@ -135,6 +136,14 @@ impl TxnManager {
             }
         });
         join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// The requests that wait for a change, in all groups that have a leader.
+    pub fn change_waiters(&self) -> LocalBoxFuture<'_, Vec<ChangeWaiter>> {
+        Box::pin(async move {
+            let tables = self.inspect(self.groups(), true).await.into_values();
+            tables.flat_map(|table| table.change_waiters).collect()
+        })
     }
 
     /// The waiters and holders in all groups that have a leader. A transaction's locks in one

@@ -1,5 +1,5 @@
-//! The storage parameters `dbos.opt_outs`, `dbos.cluster_local` and `dbos.irreversible`, which only a
-//! superuser changes.
+//! The storage parameters `dbos.opt_outs`, `dbos.cluster_local`, `dbos.irreversible` and `dbos.transient`,
+//! which only a superuser changes.
 //!
 //! Like the parameters of capture, they are not among a table's `reloptions`.
 
@@ -12,10 +12,11 @@ use kernel_sql_engine::catalog::{DEFAULT_DATABASE, Table};
 const OPT_OUTS: &str = "dbos.opt_outs";
 const CLUSTER_LOCAL: &str = "dbos.cluster_local";
 const IRREVERSIBLE: &str = "dbos.irreversible";
+const TRANSIENT: &str = "dbos.transient";
 
 /// `option` is `name` or `name=value`.
 pub(super) fn is_duty_option(option: &str) -> bool {
-    [OPT_OUTS, CLUSTER_LOCAL, IRREVERSIBLE].contains(&option_name(option))
+    [OPT_OUTS, CLUSTER_LOCAL, IRREVERSIBLE, TRANSIENT].contains(&option_name(option))
 }
 
 pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[String]) -> Result<()> {
@@ -46,18 +47,28 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
             return Err(Error::invalid_parameter(message));
         }
     }
-    match option_value(options, IRREVERSIBLE) {
-        None => {}
-        Some("false") => table.irreversible = false,
-        Some("true") if change.may_write(Format::IrreversibleTables) => table.irreversible = true,
-        Some("true") => {
-            let message = format!("cannot set {IRREVERSIBLE} during an upgrade");
-            let error = Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
-            return Err(error.hint("finish the upgrade"));
-        }
-        Some(_) => {
-            let message = format!("{IRREVERSIBLE} must be true or false");
-            return Err(Error::invalid_parameter(message));
+    let flags = [
+        (
+            IRREVERSIBLE,
+            Format::IrreversibleTables,
+            &mut table.irreversible,
+        ),
+        (TRANSIENT, Format::TransientTables, &mut table.transient),
+    ];
+    for (name, format, flag) in flags {
+        match option_value(options, name) {
+            None => {}
+            Some("false") => *flag = false,
+            Some("true") if change.may_write(format) => *flag = true,
+            Some("true") => {
+                let message = format!("cannot set {name} during an upgrade");
+                let error = Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+                return Err(error.hint("finish the upgrade"));
+            }
+            Some(_) => {
+                let message = format!("{name} must be true or false");
+                return Err(Error::invalid_parameter(message));
+            }
         }
     }
     Ok(())
@@ -89,6 +100,10 @@ pub(super) fn reset_duties(
             IRREVERSIBLE => {
                 table.irreversible = false;
                 table.is_irreversible()
+            }
+            TRANSIENT => {
+                table.transient = false;
+                false
             }
             _ => continue,
         };

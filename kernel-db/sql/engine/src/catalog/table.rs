@@ -177,6 +177,9 @@ pub struct Table {
     /// The option `dbos.irreversible`. Read it through [`Table::is_irreversible`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub irreversible: bool,
+    /// The option `dbos.transient`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub transient: bool,
     /// The names that columns have lost while the table was captured or marked. In an event, such a
     /// name may mean another column than today.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]

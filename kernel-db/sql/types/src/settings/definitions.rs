@@ -110,6 +110,7 @@ pub(super) static GENERAL: &[Definition] = &[
     }),
     fixed(kernel_base::context::LOGIN_JOB, "", "string"),
     free("dbos.mount", "", "string", any),
+    fixed(kernel_base::context::PAST_STAMP, "", "string"),
     free("dbos.pipeline_flush", "each", "enum", |v| {
         only(v, &["each", "last"])
     }),

@@ -156,12 +156,13 @@ impl Identity {
             login: None,
             owner: None,
             job: None,
+            task_index: None,
             branch: None,
         })
     }
 
     /// What a mount with this identity shows.
-    fn label(&self) -> Option<MountLabel> {
+    pub(super) fn label(&self) -> Option<MountLabel> {
         Some(MountLabel {
             cluster: self.host.fingerprint()?.into(),
             database: self.host.database().into(),

@@ -76,6 +76,7 @@ pub struct Identity {
     pub owner: Option<String>,
     /// As `POOL/ID`.
     pub job: Option<String>,
+    pub task_index: Option<i64>,
     pub branch: Option<String>,
 }
 
@@ -119,6 +120,10 @@ impl Relay {
         let mut options = format!("-c dbos.relay={client}");
         for (name, value) in [("login_job", &identity.job), ("branch", &identity.branch)] {
             options.extend(value.iter().map(|value| format!(" -c dbos.{name}={value}")));
+        }
+        // The tasks of a job may share a mount.
+        if let Some(index) = identity.task_index.filter(|_| self.grants.is_some()) {
+            options += &format!(" -c {}={index}", dbos_client::attribution::TASK_INDEX);
         }
         let listener = UnixListener::from_std(self.listener.try_clone()?)?;
         let terms = Terms {

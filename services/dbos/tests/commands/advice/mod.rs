@@ -60,7 +60,9 @@ cases! {
     dead_letters: services::reject_a_message => [Run("dbos queue peek"), Run("dbos queue redrive")];
     disk_stalled: nodes::stall_the_disk => [Run("findmnt"), ByHand(nodes::repair_the_disk)];
     group_behind: services::forget_a_group => [RunWith("dbos topic unsubscribe", "--yes")];
+    hook_failed: services::break_a_hook => [Run("dbos sql")];
     job_stuck: services::kill_a_busy_worker => [Run("dbos up")];
+    jobs_deadlocked: services::cross_two_locks => [Run("dbos job cancel")];
     link_cut: links::cut => [ByHand(links::repair)];
     link_drops_packets: links::drop_large_packets => [ByHand(links::repair)];
     low_disk_space: nodes::fill_the_disk => [ByHand(nodes::free_the_disk)];

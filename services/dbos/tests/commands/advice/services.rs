@@ -26,6 +26,25 @@ pub fn break_an_alert(scene: &mut Scene) {
     scene.shell("dbos provenance alert run");
 }
 
+pub fn break_a_hook(scene: &mut Scene) {
+    scene.shell(UP);
+    scene.sql("CREATE FUNCTION divide(int4, int8, int8, int4) RETURNS int4 LANGUAGE sql AS 'SELECT 1 / $1'");
+    scene.sql("SELECT sched.add_hook(0, 'divide')");
+    scene.shell("dbos run -- true");
+}
+
+pub fn cross_two_locks(scene: &mut Scene) {
+    scene.shell(UP);
+    for [first, second] in [["a", "b"], ["b", "a"]] {
+        let script = format!(
+            "touch has-{first}; until [ -e has-{second} ]; do sleep 0.1; done; flock {second} true"
+        );
+        scene.shell(&format!(
+            "dbos job submit -- flock {first} sh -c '{script}'"
+        ));
+    }
+}
+
 pub fn forget_a_consumer(scene: &mut Scene) {
     scene.shell("dbos cluster up --nodes 1 --partitions 1");
     scene

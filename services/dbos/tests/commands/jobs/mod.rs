@@ -9,6 +9,7 @@ mod controls;
 mod faults;
 mod idle;
 mod liveness;
+mod os;
 mod output;
 mod processes;
 mod projects;

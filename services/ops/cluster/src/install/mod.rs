@@ -1,6 +1,7 @@
 //! Brings the three services, branches and provenance up to date, for `dbos up` and `dbos install`.
 
 mod capture;
+mod os;
 mod problems;
 mod usage;
 
@@ -116,6 +117,7 @@ async fn install_all(client: &Client, request: Request) -> Result<Installation> 
         outcomes.push(part.install(client, request).await?);
     }
     branches::install(client).await?;
+    os::install(client).await?;
     if client.kind() == ServerKind::KernelDb {
         problems::install(client).await?;
         usage::install(client).await?;

@@ -14,6 +14,8 @@ const CHECKS: Service = Service {
         "dbos_problem.restore",
         "dbos_problem.workers",
         "dbos_problem.groups",
+        "dbos_problem.hooks",
+        "dbos_problem.deadlocks",
     ],
     migrations: &[
         (
@@ -47,6 +49,10 @@ const CHECKS: Service = Service {
         (
             "services/ops/cluster/src/install/0008_alerts.sql",
             include_str!("0008_alerts.sql"),
+        ),
+        (
+            "services/ops/cluster/src/install/0009_waits.sql",
+            include_str!("0009_waits.sql"),
         ),
     ],
     procedures: &[],
