@@ -2,7 +2,8 @@
 -- ends a claim of direct.sql.
 
 -- Sets the attributes that are not NULL. in_mode has only permission bits. A file can grow here.
--- Returns false, with no change, if in_size is below the file's size: call fs.shrink first.
+-- Returns false, with no change, if in_size is below the file's size: call fs.shrink first. A mount
+-- need not do that to empty a small file, as each `open` with O_TRUNC does.
 CREATE OR REPLACE FUNCTION fs.set_attributes(in_home int8, in_user text, in_inode int8, in_mode int4, in_uid int8,
                                              in_gid int8, in_size int8, in_accessed timestamptz, in_accessed_ns int4,
                                              in_modified timestamptz, in_modified_ns int4)
@@ -20,14 +21,25 @@ BEGIN
             WHERE home = in_home AND user_name = in_user;
         RETURN true;
     END IF;
-    SELECT kind, size INTO f FROM directory
+    SELECT kind, size, block_size INTO f FROM directory
         WHERE home = in_home AND file_id = in_inode AND user_name = in_user LIMIT 1 FOR UPDATE;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such inode: %', in_inode USING ERRCODE = 'FS116';
     ELSIF f.kind = 0 AND in_size IS NOT NULL THEN
         RAISE EXCEPTION 'inode % is a directory', in_inode USING ERRCODE = 'FS021';
     ELSIF in_size < f.size THEN
-        RETURN false;
+        IF in_size <> 0 OR f.kind <> 1 OR f.size > least(1048576, 48::int8 * f.block_size) THEN
+            RETURN false;
+        END IF;
+        -- The setting has the mount's first id. One that has expired since may have lost a lock on the file.
+        PERFORM 1 FROM fs.handle h WHERE h.home = in_home AND h.user_name = in_user AND h.inode = -1
+            AND h.mount_id::text = current_setting('dbos.mount', true);
+        IF NOT FOUND THEN
+            RETURN false;
+        END IF;
+        PERFORM fs.check_mount(in_home, in_user, current_setting('dbos.mount')::int8);
+        DELETE FROM localized_file WHERE home = in_home AND file_id = in_inode;
+        PERFORM fs.record_content(in_home, in_user, in_inode, 1, 0, f.block_size, 0, now());
     ELSIF in_size > f.size AND f.kind = 2 THEN
         PERFORM fs.end_claims(in_home, in_user, in_inode);
     END IF;

@@ -244,9 +244,16 @@ impl Service {
             version::OWN
         );
         let all = self.procedures.iter().flat_map(|(_, sql)| definitions(sql));
-        let all = all.chain(self.comments());
-        let renewed = all.filter(|(name, _)| !found.replaced.iter().any(|kept| kept == name));
-        sql.extend(renewed.map(|(_, text)| format!("{text}\n")));
+        let is_renewed = |(name, _): &(&str, &str)| !found.replaced.iter().any(|kept| kept == name);
+        sql.extend(all.filter(is_renewed).map(|(_, text)| format!("{text}\n")));
+        // One statement costs less than hundreds.
+        sql += "DO $comments$ BEGIN\n";
+        sql.extend(
+            self.comments()
+                .filter(is_renewed)
+                .map(|(_, text)| format!("{text}\n")),
+        );
+        sql += "END $comments$;\n";
         sql
     }
 

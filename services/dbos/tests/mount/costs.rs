@@ -318,3 +318,20 @@ fn a_rename_or_an_unlink_wakes_the_mounts_runtime_only_for_its_response() {
     let each = (wake_ups() - before - idle) / (2 * FILES) as f64;
     assert!(each < 1.2, "{each}");
 }
+
+#[test]
+fn overwriting_a_small_file_takes_two_commits() {
+    let Some(system) = captured() else {
+        return;
+    };
+    let mount = system.mount();
+    fs::write(mount.join("f"), pattern(200_000)).unwrap();
+    let [_, entries, _] = log_cost(&system, 50, || {
+        (0..50).for_each(|n| fs::write(mount.join("f"), n.to_string()).unwrap());
+    });
+    // Heartbeats add a few.
+    assert!(entries < 3.0, "{entries} entries");
+    assert_eq!(read(mount.join("f")), "49");
+    assert_eq!(system.sql("SELECT count(*) FROM localized_file"), "1");
+    system.check();
+}
