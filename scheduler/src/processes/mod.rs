@@ -1,7 +1,6 @@
 //! Reads the processes of a task from `/proc`, as rows of `sched.process` and `sched.descriptor`.
 //!
-//! A process that has not run has neither new children nor other descriptors. Its processor clock
-//! tells that with one system call, so a sleeping process costs about a microsecond in each round.
+//! A round reads only the processes that have run since the last one.
 
 mod command;
 mod descriptors;
@@ -14,7 +13,7 @@ use std::time::{Duration, Instant};
 use procfs::process::{ProcState, Process as Entry, Stat};
 use serde::Serialize;
 
-use crate::runner::{processor_time, sample_tree};
+use crate::runner::TreeWatch;
 use descriptors::Descriptor;
 pub use descriptors::{Round, SandboxFiles};
 
@@ -56,8 +55,6 @@ pub struct Process {
 }
 
 struct Seen {
-    /// The processor clock, from before the rest was read.
-    clock: Duration,
     process: Process,
     descriptors: descriptors::Listing,
 }
@@ -65,6 +62,7 @@ struct Seen {
 /// The descendants of a runner.
 pub struct ProcessTree {
     runner: i32,
+    watch: TreeWatch,
     sandbox_files: Option<SandboxFiles>,
     /// Parents come before their children.
     order: Vec<i32>,
@@ -76,6 +74,7 @@ impl ProcessTree {
     pub fn new(runner: i32, sandbox_files: Option<SandboxFiles>) -> Self {
         Self {
             runner,
+            watch: TreeWatch::new(runner),
             sandbox_files,
             order: Vec::new(),
             seen: HashMap::new(),
@@ -86,53 +85,42 @@ impl ProcessTree {
     /// Returns false if no row has changed. It may block.
     pub fn refresh(&mut self, round: &mut Round<'_>) -> bool {
         let interval = std::mem::replace(&mut self.read_at, Instant::now()).elapsed();
-        let is_still = |(pid, seen): (&i32, &Seen)| {
-            seen.process.cpu_percent == 0.0 && processor_time(*pid) == Some(seen.clock)
-        };
-        if !self.seen.is_empty() && self.seen.iter().all(is_still) {
+        if self.watch.is_still() {
             return false;
         }
         let mut earlier = std::mem::take(&mut self.seen);
-        // The walk may miss a process while another ends. The next round then repeats it.
-        let pids = sample_tree(self.runner);
         self.order.clear();
-        for pid in pids {
-            if let Some(seen) = self.read(pid, earlier.remove(&pid), interval, round) {
+        for (pid, has_run) in self.watch.walk() {
+            let seen = match earlier.remove(&pid) {
+                Some(mut seen) if !has_run && self.is_current(&seen) => {
+                    seen.process.cpu_percent = 0.0;
+                    Some(seen)
+                }
+                other => self.read(pid, other.map(|seen| seen.process), interval, round),
+            };
+            if let Some(seen) = seen {
                 self.seen.insert(pid, seen);
                 self.order.push(pid);
             }
         }
-        let missed = earlier
-            .into_iter()
-            .filter(|(pid, seen)| processor_time(*pid) >= Some(seen.clock));
-        for (pid, mut seen) in missed {
-            seen.clock = Duration::MAX;
-            self.seen.insert(pid, seen);
-            self.order.push(pid);
-        }
         true
+    }
+
+    /// False for a process whose parent has ended, and for an omitted one that now gets a row.
+    fn is_current(&self, seen: &Seen) -> bool {
+        let parent = seen.process.parent_pid.unwrap_or_default();
+        let has_parent = parent == self.runner || self.seen.contains_key(&parent);
+        has_parent && (seen.process.command.is_some() || self.order.len() >= PROCESSES_MAX)
     }
 
     /// `None` if the process has ended.
     fn read(
         &self,
         pid: i32,
-        earlier: Option<Seen>,
+        earlier: Option<Process>,
         interval: Duration,
         round: &mut Round<'_>,
     ) -> Option<Seen> {
-        let clock = processor_time(pid)?;
-        let has_parent = |seen: &Seen| {
-            let parent = seen.process.parent_pid.unwrap_or_default();
-            parent == self.runner || self.seen.contains_key(&parent)
-        };
-        let earlier = match earlier {
-            Some(mut seen) if seen.clock == clock && has_parent(&seen) => {
-                seen.process.cpu_percent = 0.0;
-                return Some(seen);
-            }
-            other => other.map(|seen| seen.process),
-        };
         let entry = Entry::new(pid).ok()?;
         let mut process = Process::of(&entry.stat().ok()?);
         process.measure_use(earlier.as_ref(), interval);
@@ -142,7 +130,6 @@ impl ProcessTree {
             descriptors = round.descriptors(&entry, self.sandbox_files.as_ref());
         }
         Some(Seen {
-            clock,
             process,
             descriptors,
         })

@@ -48,5 +48,5 @@ pub use serve::serve;
 pub use signals::{Recipients, TaskSignal};
 pub(crate) use signals::{STEP_CLIENT, STEP_SERVER};
 pub use sys::close_descriptors_on_exec;
-pub(crate) use sys::{end_with_parent, processor_time};
-pub(crate) use tree::sample_tree;
+pub(crate) use sys::end_with_parent;
+pub(crate) use tree::TreeWatch;

@@ -1,10 +1,13 @@
 //! Finds and signals the processes of a task.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use procfs::process::{Stat, all_processes};
 use rustix::process::{Pid, Signal, getpid, kill_process};
+
+use super::sys::processor_time;
 
 fn processes() -> impl Iterator<Item = Stat> {
     let all = all_processes().into_iter().flatten();
@@ -59,27 +62,90 @@ pub fn threads(pid: i32) -> impl Iterator<Item = PathBuf> {
 
 /// As [`descendants`], without reading all other processes. It may miss one while another ends.
 pub fn sample_descendants() -> Vec<i32> {
-    sample_tree(getpid().as_raw_pid())
-}
-
-/// As [`sample_descendants`], for any process.
-pub fn sample_tree(root: i32) -> Vec<i32> {
-    if !Path::new("/proc/thread-self/children").exists() {
+    let root = getpid().as_raw_pid();
+    if !lists_children() {
         return descendants_of(root);
     }
     let (mut found, mut next) = (vec![root], 0);
     while let Some(parent) = found.get(next).copied() {
-        for thread in threads(parent) {
-            let children = std::fs::read_to_string(thread.join("children")).unwrap_or_default();
-            found.extend(
-                children
-                    .split_whitespace()
-                    .filter_map(|pid| pid.parse::<i32>().ok()),
-            );
-        }
+        found.extend(children(parent));
         next += 1;
     }
     found.split_off(1)
+}
+
+fn lists_children() -> bool {
+    Path::new("/proc/thread-self/children").exists()
+}
+
+fn children(parent: i32) -> Vec<i32> {
+    let lists = threads(parent)
+        .map(|thread| std::fs::read_to_string(thread.join("children")).unwrap_or_default());
+    let lists = Vec::from_iter(lists);
+    let pids = lists.iter().flat_map(|list| list.split_whitespace());
+    pids.filter_map(|pid| pid.parse().ok()).collect()
+}
+
+/// Follows the descendants of a process, and tells which of them have run since its last walk.
+///
+/// A process that has not run has the same counters and descriptors, and has started no child. Its
+/// processor clock shows that with one system call, so a sleeping process costs about a microsecond.
+pub struct TreeWatch {
+    root: i32,
+    /// Each clock is read before anything else of its process.
+    clocks: HashMap<i32, Duration>,
+    childless: HashSet<i32>,
+    /// A walk may miss a process while another ends, so one that has seen a change is repeated.
+    has_seen_change: bool,
+}
+
+impl TreeWatch {
+    pub fn new(root: i32) -> Self {
+        Self {
+            root,
+            clocks: HashMap::new(),
+            childless: HashSet::new(),
+            has_seen_change: true,
+        }
+    }
+
+    /// True if a walk would find that no descendant has run, as the last one has.
+    pub fn is_still(&self) -> bool {
+        let is_same = |(pid, clock): (&i32, &Duration)| processor_time(*pid) == Some(*clock);
+        !self.has_seen_change && !self.clocks.is_empty() && self.clocks.iter().all(is_same)
+    }
+
+    /// The descendants, parents first, and whether each is new or has run.
+    pub fn walk(&mut self) -> Vec<(i32, bool)> {
+        let earlier = std::mem::take(&mut self.clocks);
+        let was_childless = std::mem::take(&mut self.childless);
+        let lists_children = lists_children();
+        let mut waiting = VecDeque::from(if lists_children {
+            children(self.root)
+        } else {
+            descendants_of(self.root)
+        });
+        let mut found = Vec::new();
+        while let Some(pid) = waiting.pop_front() {
+            let Some(clock) = processor_time(pid).filter(|_| !self.clocks.contains_key(&pid))
+            else {
+                continue;
+            };
+            let has_run = earlier.get(&pid) != Some(&clock);
+            let before = waiting.len();
+            if lists_children && (has_run || !was_childless.contains(&pid)) {
+                waiting.extend(children(pid));
+            }
+            if waiting.len() == before {
+                self.childless.insert(pid);
+            }
+            self.clocks.insert(pid, clock);
+            found.push((pid, has_run));
+        }
+        self.has_seen_change =
+            found.len() != earlier.len() || found.iter().any(|(_, has_run)| *has_run);
+        found
+    }
 }
 
 /// Signals all descendants of this process, parents first.

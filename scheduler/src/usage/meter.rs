@@ -3,13 +3,14 @@
 //! Linux adds a child's processor time and disk traffic to the parent that waits for it. The sum over
 //! a tree therefore includes the processes that have ended.
 
+use std::collections::HashMap;
 use std::time::Instant;
 
 use procfs::process::Process;
 use serde_json::{Value, json};
 
 use super::Connections;
-use crate::runner::{resident_bytes, sample_tree};
+use crate::runner::{TreeWatch, resident_bytes};
 
 /// A reading is repeated if a process ends during it, because its counters are then in neither place.
 const READINGS_MAX: usize = 3;
@@ -20,6 +21,18 @@ pub struct Meter {
     is_runner: bool,
     read_at: Instant,
     last: Option<Reading>,
+    watch: TreeWatch,
+    /// Of each descendant, at the last reading.
+    counters: HashMap<i32, Counters>,
+}
+
+/// Those of one process, with the children that it has waited for.
+struct Counters {
+    ticks: u64,
+    memory_bytes: u64,
+    /// `None` if Linux hides it.
+    disk: Option<[u64; 2]>,
+    sockets: Vec<u64>,
 }
 
 /// The use of one interval. `None` is a figure that could not be measured.
@@ -49,16 +62,17 @@ impl Meter {
             is_runner: false,
             read_at: Instant::now(),
             last: None,
+            watch: TreeWatch::new(pid),
+            counters: HashMap::new(),
         }
     }
 
     /// It needs no reading at the task's start, so a short task costs nothing.
     pub(crate) fn of_task(runner: i32, started: Instant) -> Self {
         Self {
-            pid: runner,
             is_runner: true,
             read_at: started,
-            last: None,
+            ..Self::of_process(runner)
         }
     }
 
@@ -71,7 +85,7 @@ impl Meter {
         if self.is_runner && self.last.is_none() {
             // The runner's counters hold its earlier tasks.
             let mut earlier = Reading::default();
-            earlier.add(self.pid, true, &Connections::default())?;
+            earlier.add(&Counters::read(self.pid, true)?, &Connections::default());
             self.last = Some(earlier);
         }
         let now = self.read_tree(open)?;
@@ -83,37 +97,58 @@ impl Meter {
         usage
     }
 
-    fn read_tree(&self, open: &Connections) -> Option<Reading> {
+    fn read_tree(&mut self, open: &Connections) -> Option<Reading> {
         (1..=READINGS_MAX).find_map(|number| {
-            let (descendants, mut reading) = (sample_tree(self.pid), Reading::default());
-            reading.add(self.pid, self.is_runner, open)?;
+            let descendants = self.watch.walk();
+            let mut earlier = std::mem::take(&mut self.counters);
+            let mut reading = Reading::default();
+            reading.add(&Counters::read(self.pid, self.is_runner)?, open);
             let mut is_whole = true;
-            for pid in descendants {
-                is_whole &= reading.add(pid, false, open).is_some();
+            for (pid, has_run) in descendants {
+                let unchanged = earlier.remove(&pid).filter(|_| !has_run);
+                let Some(counters) = unchanged.or_else(|| Counters::read(pid, false)) else {
+                    is_whole = false;
+                    continue;
+                };
+                reading.add(&counters, open);
+                self.counters.insert(pid, counters);
             }
             (is_whole || number == READINGS_MAX).then_some(reading)
         })
     }
 }
 
-impl Reading {
+impl Counters {
     /// Returns `None` if the process has ended.
-    fn add(&mut self, pid: i32, is_runner: bool, open: &Connections) -> Option<()> {
+    fn read(pid: i32, is_runner: bool) -> Option<Self> {
         let process = Process::new(pid).ok()?;
-        let (io, stat) = (process.io(), process.stat().ok()?);
-        self.ticks += (stat.cutime + stat.cstime).unsigned_abs();
+        let io = process.io();
+        let stat = process.stat().ok()?;
+        if io.is_err() && stat.state == 'Z' {
+            return None;
+        }
+        let mut counters = Self {
+            ticks: (stat.cutime + stat.cstime).unsigned_abs(),
+            memory_bytes: 0,
+            disk: io.ok().map(|io| [io.read_bytes, io.write_bytes]),
+            sockets: sockets(pid).collect(),
+        };
         if !is_runner {
-            self.ticks += stat.utime + stat.stime;
-            self.memory_bytes += resident_bytes(pid).unwrap_or(0);
+            counters.ticks += stat.utime + stat.stime;
+            counters.memory_bytes = resident_bytes(pid).unwrap_or(0);
         }
-        match io {
-            Ok(io) => self.disk = sum(self.disk, [io.read_bytes, io.write_bytes]),
-            Err(_) if stat.state == 'Z' => return None,
-            Err(_) => self.is_disk_hidden = true,
-        }
-        let own = sockets(pid).filter_map(|inode| open.0.get_key_value(&inode));
-        self.connections.0.extend(own);
-        Some(())
+        Some(counters)
+    }
+}
+
+impl Reading {
+    fn add(&mut self, counters: &Counters, open: &Connections) {
+        self.ticks += counters.ticks;
+        self.memory_bytes += counters.memory_bytes;
+        self.disk = sum(self.disk, counters.disk.unwrap_or_default());
+        self.is_disk_hidden |= counters.disk.is_none();
+        let connections = (counters.sockets.iter()).filter_map(|inode| open.0.get_key_value(inode));
+        self.connections.0.extend(connections);
     }
 
     fn since(&self, last: &Self, seconds: f64) -> Usage {

@@ -332,6 +332,6 @@ fn overwriting_a_small_file_takes_two_commits() {
     // Heartbeats add a few.
     assert!(entries < 3.0, "{entries} entries");
     assert_eq!(read(mount.join("f")), "49");
-    assert_eq!(system.sql("SELECT count(*) FROM localized_file"), "1");
+    assert_eq!(system.sql("SELECT count(*) FROM localized_file"), ["1"]);
     system.check();
 }
