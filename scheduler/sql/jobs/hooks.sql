@@ -85,11 +85,13 @@ BEGIN
 END
 $$;
 
+-- The pause starts anew, so the calls that were claimed with this one go first.
 CREATE OR REPLACE FUNCTION sched.note_hook_error(
     in_pool int4, in_name text, in_job_id int8, in_task_index int8, in_attempt int4, in_error text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    UPDATE sched.hook_call x SET error = left(in_error, 1000) WHERE x.pool = in_pool AND x.name = in_name
-        AND x.job_id = in_job_id AND x.task_index = in_task_index AND x.attempt = in_attempt;
+    UPDATE sched.hook_call x SET error = left(in_error, 1000), due_at = now() + make_interval(secs => least(2 + x.tries, 60))
+    WHERE x.pool = in_pool AND x.name = in_name AND x.job_id = in_job_id AND x.task_index = in_task_index
+        AND x.attempt = in_attempt;
 END
 $$;

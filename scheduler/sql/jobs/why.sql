@@ -87,7 +87,7 @@ END
 $$;
 
 -- One row for each of the first 20 queued and the first 20 dependent tasks or ranges of a job. Counting
--- the tasks ahead may read the whole queue.
+-- the tasks ahead may read the whole queue. There is no row for a caller that may not read the job.
 CREATE OR REPLACE FUNCTION sched.reasons(in_pool int4, in_job_id int8, in_counts_ahead bool)
 RETURNS TABLE (task_index int8, tasks int8, reason text, ahead int8, explanation text)
 LANGUAGE plpgsql AS $$
@@ -95,6 +95,9 @@ DECLARE
     j record;
     q record;
 BEGIN
+    IF NOT EXISTS (SELECT 1 FROM sched.step s WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0) THEN
+        RETURN;
+    END IF;
     SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     RETURN QUERY
     SELECT NULL::int8, j.tasks, 'dependency', NULL::int8,

@@ -63,6 +63,19 @@ pub struct Listing {
     pub omitted: usize,
 }
 
+impl Listing {
+    /// True if a file was renamed or deleted, which needs no step of its process.
+    pub fn has_moved(&self, pid: i32) -> bool {
+        self.listed.iter().any(|(fd, descriptor)| match descriptor {
+            Descriptor::File(file) if file.local_path != "/dev/null" => {
+                let target = std::fs::read_link(format!("/proc/{pid}/fd/{fd}"));
+                target.is_ok_and(|target| dbos_text::escape::path(&target) != file.local_path)
+            }
+            _ => false,
+        })
+    }
+}
+
 /// The tables that one round reads at most once for each namespace.
 pub struct Round<'a> {
     /// The fingerprint of the worker's cluster, and its database.

@@ -1,12 +1,12 @@
 //! Reads the processes of a task from `/proc`, as rows of `sched.process` and `sched.descriptor`.
 //!
-//! A round reads only the processes that have run since the last one.
+//! A round reads only the processes that have run since the last one, or whose files have moved.
 
 mod command;
 mod descriptors;
 mod locks;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
@@ -85,14 +85,21 @@ impl ProcessTree {
     /// Returns false if no row has changed. It may block.
     pub fn refresh(&mut self, round: &mut Round<'_>) -> bool {
         let interval = std::mem::replace(&mut self.read_at, Instant::now()).elapsed();
-        if self.watch.is_still() {
+        let has_moved = |(pid, seen): &(&i32, &Seen)| seen.descriptors.has_moved(**pid);
+        let moved: HashSet<i32> = self
+            .seen
+            .iter()
+            .filter(has_moved)
+            .map(|(pid, _)| *pid)
+            .collect();
+        if moved.is_empty() && self.watch.is_still() {
             return false;
         }
         let mut earlier = std::mem::take(&mut self.seen);
         self.order.clear();
         for (pid, has_run) in self.watch.walk() {
             let seen = match earlier.remove(&pid) {
-                Some(mut seen) if !has_run && self.is_current(&seen) => {
+                Some(mut seen) if !has_run && !moved.contains(&pid) && self.is_current(&seen) => {
                     seen.process.cpu_percent = 0.0;
                     Some(seen)
                 }

@@ -55,9 +55,7 @@ $$;
 CREATE OR REPLACE FUNCTION dbos_os.reasons(in_pool int4, in_job_id int8)
 RETURNS TABLE (task_index int8, tasks int8, reason text, explanation text) LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF EXISTS (SELECT 1 FROM sched.step s WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0) THEN
-        RETURN QUERY SELECT r.task_index, r.tasks, r.reason, r.explanation FROM sched.reasons(in_pool, in_job_id, false) r;
-    END IF;
+    RETURN QUERY SELECT r.task_index, r.tasks, r.reason, r.explanation FROM sched.reasons(in_pool, in_job_id, false) r;
 END
 $$;
 

@@ -50,6 +50,21 @@ BEGIN
 END
 $$;
 
+-- The elements of fs.mount.lockers. Each role can write that column for its own tree.
+CREATE OR REPLACE FUNCTION dbos_os.lockers(in_lockers jsonb)
+RETURNS TABLE (inode int8, is_flock bool, owner int8, pid int4, machine text, runner_pid int4, job text,
+               since timestamptz, first_byte int8, last_byte int8, is_exclusive bool) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT x.inode, x.is_flock, x.owner, x.pid, x.machine, x.runner_pid, x.job, to_timestamp(x.since_s), x.first_byte,
+           x.last_byte, x.is_exclusive
+    FROM jsonb_to_recordset(in_lockers) AS x (inode int8, is_flock bool, owner int8, pid int4, machine text,
+        runner_pid int4, job text, since_s float8, first_byte int8, last_byte int8, is_exclusive bool);
+EXCEPTION WHEN data_exception THEN
+    RETURN;
+END
+$$;
+
 -- The held and awaited locks of files. Two locks can conflict only if they have the same `file`.
 -- A delegation stands for all locks of its mount on the file, so their ranges and modes are unknown.
 CREATE OR REPLACE FUNCTION dbos_os.file_locks()
@@ -61,28 +76,26 @@ BEGIN
     WITH locker AS (
         SELECT m.home, m.user_name, m.mount_id, x.*, dbos_os.small_number(x.job, '/', 1) AS pool,
                dbos_os.number(x.job, '/', 2) AS job_id
-        FROM fs.mount m CROSS JOIN LATERAL jsonb_to_recordset(m.lockers) AS x (inode int8, is_flock bool, owner int8,
-            pid int4, machine text, runner_pid int4, job text, since_s float8, first_byte int8, last_byte int8,
-            is_exclusive bool)
+        FROM fs.mount m CROSS JOIN LATERAL dbos_os.lockers(m.lockers) x
         WHERE m.lockers IS NOT NULL AND m.last_seen > now() - interval '10 seconds'
     ), both_kinds AS (
         SELECT l.home, l.user_name, l.inode, l.is_flock, l.mount_id, coalesce(k.owner, l.owner) AS owner,
                CASE WHEN l.pid <> -1 THEN l.is_exclusive END AS is_exclusive,
                CASE WHEN l.pid <> -1 THEN l.first_byte END AS first_byte,
                CASE WHEN l.pid <> -1 THEN l.last_byte END AS last_byte, k.pool, k.job_id, k.machine, k.runner_pid,
-               coalesce(k.pid::int8, nullif(l.pid, -1))::int4 AS pid, NULL::float8 AS since_s
+               coalesce(k.pid, dbos_os.small_number(l.pid::text, ' ', 1)) AS pid, NULL::timestamptz AS since
         FROM fs.file_lock l LEFT JOIN locker k ON k.home = l.home AND k.user_name = l.user_name AND k.mount_id = l.mount_id
-            AND k.inode = l.inode AND k.is_flock = l.is_flock AND k.since_s IS NULL AND (k.owner = l.owner OR l.pid = -1)
+            AND k.inode = l.inode AND k.is_flock = l.is_flock AND k.since IS NULL AND (k.owner = l.owner OR l.pid = -1)
         WHERE l.pid <> -1 OR k.owner IS NOT NULL
         UNION ALL
         SELECT k.home, k.user_name, k.inode, k.is_flock, k.mount_id, k.owner, k.is_exclusive, k.first_byte, k.last_byte,
-               k.pool, k.job_id, k.machine, k.runner_pid, k.pid, k.since_s
-        FROM locker k WHERE k.since_s IS NOT NULL
+               k.pool, k.job_id, k.machine, k.runner_pid, k.pid, k.since
+        FROM locker k WHERE k.since IS NOT NULL
     )
     SELECT concat_ws(' ', b.home, b.inode, b.is_flock), b.mount_id || ' ' || b.owner,
            coalesce(f.path, 'inode ' || b.inode), b.user_name, f.path, b.is_exclusive, b.first_byte, b.last_byte, b.pool,
-           b.job_id, dbos_os.task_below(b.pool, b.job_id, b.machine, b.runner_pid), b.machine, b.pid, b.since_s IS NULL,
-           to_timestamp(b.since_s)
+           b.job_id, dbos_os.task_below(b.pool, b.job_id, b.machine, b.runner_pid), b.machine, b.pid, b.since IS NULL,
+           b.since
     FROM both_kinds b LEFT JOIN LATERAL (
         SELECT x.path FROM fs.files x WHERE x.home = b.home AND x.user_name = b.user_name AND x.inode = b.inode LIMIT 1) f
         ON true;

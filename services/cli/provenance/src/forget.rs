@@ -12,8 +12,8 @@ use cli_console::exit::tell;
 use cli_console::{StoreArgs, TargetArgs, confirm, require_terminal};
 use dbos_backup::erasures::{self, Recorded};
 use dbos_backup::{Access, Claimant, Location};
-use dbos_cluster::{Target, history};
-use dbos_operation::{Failure, Result};
+use dbos_cluster::{Target, history, install};
+use dbos_operation::{Failure, Result, Servers, db, service};
 use dbos_text::escape;
 use provenance::forget::{Copies, Report, Request, forget, preview};
 use provenance::governance::{Session, subject};
@@ -74,6 +74,8 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
         tell("AS OF, rollback and replay will not reach any time before the erasure");
         confirm(&args.target, action)?;
     }
+    let urls = db::in_database(args.target.urls()?, "dbos");
+    install::mark_processes(&service::client_at(&urls, &args.target).await?).await?;
     let report = forget(&mut session, &request).await?;
     warn_of_stores(&report, &copies);
     print(&report, args.json);

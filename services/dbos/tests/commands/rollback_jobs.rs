@@ -19,6 +19,10 @@ fn new_jobs_get_new_ids_and_run() {
     let submit_in_other = || site.run(&format!("job submit --target {other} -- true"));
     assert_eq!(submit_in_other().trim(), "1");
     site.run("snapshot create s");
+    // An upgrade renews the comments.
+    let comments =
+        "COMMENT ON TABLE sched.issued IS 'a'; COMMENT ON COLUMN sched.issued.pool IS 'b'";
+    site.sql("default", comments);
     site.run("run -- true");
     site.run("run -- true");
     assert_eq!(submit_in_other().trim(), "2");

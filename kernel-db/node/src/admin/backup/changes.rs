@@ -45,7 +45,14 @@ impl Backups {
             all.extend(decode::<Vec<Buffered>>(&page.output)?);
         }
         let is_complete = responses.iter().all(Result::is_ok);
-        Ok(vec![as_json(&Buffers { all, is_complete })])
+        let catalog = self.schema.catalog();
+        let tables = catalog.all_tables();
+        let unstored = tables.filter(|table| table.transient && catalog.is_cluster_local(table));
+        Ok(vec![as_json(&Buffers {
+            all,
+            is_complete,
+            unstored: unstored.map(|table| table.id).collect(),
+        })])
     }
 
     /// The row of `Step::Cut`.

@@ -320,7 +320,7 @@ impl FunctionDef {
         let is_outdated = |(_, read): &(_, Dependencies)| !read.hold_in(catalog);
         if !self.compiled.get().is_some_and(is_outdated) {
             return Ok(None);
-        } else if self.trigger.is_some() {
+        } else if self.trigger.is_some() || self.name == super::DO_BLOCK {
             return Ok(Some(Arc::new(self.in_same_scope())));
         }
         let catalog = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));

@@ -104,6 +104,9 @@ pub struct Buffers {
     pub all: Vec<Buffered>,
     /// False if a node has not responded.
     pub is_complete: bool,
+    /// The storage ids of the tables whose rows the reader must not store.
+    #[serde(default)]
+    pub unstored: Vec<u32>,
 }
 
 /// Every change up to `stamp` is in the entries up to `indexes`, which has one for each group.

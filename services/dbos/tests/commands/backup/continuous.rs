@@ -78,6 +78,32 @@ fn objects_that_are_newer_than_the_backup_are_restored_from_changes() {
 }
 
 #[test]
+fn the_store_gets_no_row_of_a_transient_table() {
+    let site = Site::new("--nodes 1 --partitions 2");
+    let tables = "CREATE TABLE kept (noise text); \
+                  CREATE TABLE passing (noise text) WITH (dbos.cluster_local = true, dbos.transient = true)";
+    site.sql("default", tables);
+    let backup = start(&site, "b");
+    let growth = |table: &str| {
+        let size = || -> u64 {
+            let all = files(&site, "b").into_iter();
+            all.map(|file| fs::metadata(file).map_or(0, |found| found.len()))
+                .sum()
+        };
+        let before = size();
+        let rows = "SELECT md5(i::text) FROM generate_series(1, 20000) i";
+        site.sql("default", &format!("INSERT INTO {table} {rows}"));
+        await_coverage(&site);
+        size() - before
+    };
+    assert!(growth("passing") < 100_000);
+    assert!(growth("kept") > 300_000);
+    stop(&site, backup);
+    restore(&site, "b");
+    assert_eq!(site.value("copy", "SELECT count(*) FROM kept"), 20000);
+}
+
+#[test]
 fn a_restored_sequence_repeats_no_value_and_a_full_backup_leaves_no_gap() {
     let site = Site::new("--nodes 1 --partitions 2");
     let next = "SELECT nextval('ticket')";

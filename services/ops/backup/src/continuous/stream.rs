@@ -122,7 +122,7 @@ impl Stream<'_> {
             let started = Instant::now();
             let cut = self.cut_if_due().await?;
             let buffers = self.reader.subscribe(&mut self.session).await?;
-            let reached = self.drain(&buffers.all).await?;
+            let reached = self.drain(&buffers.all, &buffers.unstored).await?;
             let is_reached =
                 |(group, index): (usize, &u64)| reached.get(group) >= Some(&Some(*index));
             match cut {
@@ -190,7 +190,7 @@ impl Stream<'_> {
     }
 
     /// Returns each group's index, if a replica has confirmed that position.
-    async fn drain(&mut self, buffers: &[Buffered]) -> Result<Vec<Option<u64>>> {
+    async fn drain(&mut self, buffers: &[Buffered], unstored: &[u32]) -> Result<Vec<Option<u64>>> {
         // A repartitioning adds groups, whose logs begin empty.
         let groups = buffers.iter().map(|own| own.group as usize + 1);
         let groups = groups.fold(self.header.positions.len(), usize::max);
@@ -200,8 +200,12 @@ impl Stream<'_> {
             let group = buffer.group as usize;
             let mut is_confirmed = self.header.positions[group] == buffer.end;
             let offered = buffer.start.index..buffer.end.index;
-            while offered.contains(&self.header.positions[group].index) && self.read(buffer).await?
-            {
+            while offered.contains(&self.header.positions[group].index) {
+                let start = self.changes.len();
+                if !self.read(buffer).await? {
+                    break;
+                }
+                self.leave_out(unstored, start)?;
                 is_confirmed = true;
                 if self.changes.len() >= SEGMENT_BYTES {
                     self.flush()?;
@@ -246,6 +250,24 @@ impl Stream<'_> {
         }
         self.header.positions[group as usize] = position;
         Ok(position != after)
+    }
+
+    /// Removes the rows of `tables` from the changes after `start`.
+    fn leave_out(&mut self, tables: &[u32], start: usize) -> Result<()> {
+        let is_unstored = |change: &Change<'_>| match change {
+            Change::Put { key, .. } | Change::Delete { key } => {
+                tables.iter().any(|id| key.starts_with(&id.to_be_bytes()))
+            }
+            _ => false,
+        };
+        let added = self.changes.split_off(start);
+        for change in Change::decode_all(&added) {
+            let change = change.map_err(Failure::new)?;
+            if !is_unstored(&change) {
+                change.append_to(&mut self.changes);
+            }
+        }
+        Ok(())
     }
 
     fn flush(&mut self) -> Result<()> {

@@ -12,6 +12,7 @@ use dbos_client::{Client, Options, ServerKind, Service};
 use dbos_operation::{Failure, Result, service};
 
 pub use capture::Provenance;
+pub use os::mark_processes;
 
 /// The user that `dbos fs` acts for without `--user`.
 const FILE_SYSTEM_USER: &str = "dbos";

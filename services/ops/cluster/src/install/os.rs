@@ -48,14 +48,26 @@ const TRANSIENT_ROWS: Service = Service {
     replaceable: &[],
 };
 
-pub async fn install(client: &Client) -> Result<()> {
-    if client.kind() == ServerKind::KernelDb {
-        match TRANSIENT_ROWS.migrate(client).await {
-            // The next installation repeats it. During an upgrade, `dbos forget` is refused too.
-            Err(error) if is_refused_for_now(error.sqlstate()) => {}
-            result => drop(result?),
-        }
+const HAS_PROCESSES: &str = "SELECT to_regclass('sched.process') IS NOT NULL";
+/// A dump has the migration's record, but neither the options of tables nor this table.
+const IS_NO_DUMP: &str = "SELECT to_regclass('provenance.default_capture') IS NOT NULL";
+
+/// Marks the rows of processes as transient. An upgrade refuses that until its end, so `dbos forget`
+/// repeats it.
+pub async fn mark_processes(client: &Client) -> Result<()> {
+    if client.kind() != ServerKind::KernelDb
+        || !first_field::<bool>(&client.read_all(HAS_PROCESSES, &[]).await?)?
+    {
+        return Ok(());
     }
+    match TRANSIENT_ROWS.enforce(client, IS_NO_DUMP).await {
+        Err(error) if is_refused_for_now(error.sqlstate()) => Ok(()),
+        result => result.map(drop),
+    }
+}
+
+pub async fn install(client: &Client) -> Result<()> {
+    mark_processes(client).await?;
     if first_field(&client.read_all(sql!("is_taken.sql").1, &[]).await?)? {
         notify(
             "note: the views of the schema os are not installed, because a user has a schema os or dbos_os; \
