@@ -93,7 +93,14 @@ BEGIN
         WHERE x.pool = in_pool AND x.state = 'ready' AND x.lease_until >= in_now
           AND (x.resources ->> n.key)::int8 >= n.value::int8);
     RETURN CASE
-        WHEN most.workers = 0 THEN 'no worker is running'
+        WHEN bare < in_members AND in_members <= bare + (
+            SELECT sum(sched.slots(x.cpus, x.memory, x.resources, in_cpus, in_memory, in_resources)) FROM sched.worker x
+            WHERE x.pool = in_pool AND x.state = 'draining' AND x.lease_until >= in_now
+              AND (in_labels IS NULL OR x.labels @> in_labels))
+            THEN 'the workers that fit are draining'
+        WHEN most.workers = 0 THEN CASE WHEN EXISTS (
+            SELECT 1 FROM sched.worker x WHERE x.pool = in_pool AND x.state = 'draining' AND x.lease_until >= in_now)
+            THEN 'all workers are draining' ELSE 'no worker is running' END
         WHEN bare >= in_members THEN 'services hold the cpus, memory or resources that it needs'
         WHEN NOT most.labelled
             THEN 'no worker has the labels ' || array_to_string(in_labels, ', ')

@@ -107,6 +107,23 @@ BEGIN
 END
 $$;
 
+-- The columns of some versions of a row. Each has its name, is_changed, and in texts for each version
+-- [text, true if that is cut], or null if the row is missing.
+CREATE OR REPLACE FUNCTION dbos_branch.compare(in_versions jsonb[]) RETURNS jsonb LANGUAGE sql IMMUTABLE AS $$
+    WITH version AS (SELECT * FROM unnest(in_versions) WITH ORDINALITY AS v (fields, number)),
+    field AS (
+        SELECT k.name, count(DISTINCT coalesce((v.fields -> k.name)::text, '')) > 1 AS is_changed
+        FROM (SELECT DISTINCT jsonb_object_keys(fields) AS name FROM version) k, version v
+        WHERE v.fields IS NOT NULL GROUP BY k.name
+    ), shown AS (
+        SELECT f.name, f.is_changed, jsonb_agg(CASE WHEN v.fields IS NOT NULL THEN jsonb_build_array(
+                   left(v.fields ->> f.name, f.length), length(v.fields ->> f.name) > f.length) END ORDER BY v.number) AS texts
+        FROM (SELECT *, CASE WHEN is_changed THEN 20000 ELSE 1000 END AS length FROM field) f, version v
+        GROUP BY f.name, f.is_changed
+    )
+    SELECT jsonb_agg(to_jsonb(s) ORDER BY s.name) FROM shown s
+$$;
+
 -- The extended attributes of an entry. in_changes has those that differ from the trunk's.
 CREATE OR REPLACE FUNCTION dbos_branch.xattrs(in_entry jsonb, in_changes jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$

@@ -1,8 +1,9 @@
 //! The text diff of a file: its content at the base against its content in the branch.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use similar::TextDiff;
+use similar::{ChangeTag, DiffableStr, TextDiff};
 use tokio_postgres::{Client, Error};
 
 /// A larger file has no text diff.
@@ -38,6 +39,31 @@ pub fn decoded(content: Vec<u8>) -> Option<String> {
     String::from_utf8(content)
         .ok()
         .filter(|text| !text.contains('\0'))
+}
+
+/// The lines as a diff counts them, with their ends.
+pub fn lines(text: &str) -> Vec<&str> {
+    text.tokenize_lines()
+}
+
+/// The lines of each text that differ or are within `context` lines of those. A line has its index, and
+/// is marked if it differs.
+pub fn differing_lines(old: &str, new: &str, context: usize) -> [BTreeMap<usize, bool>; 2] {
+    let diff = TextDiff::configure()
+        .timeout(SEARCH_TIME_MAX)
+        .diff_lines(old, new);
+    let mut sides = [BTreeMap::new(), BTreeMap::new()];
+    let steps = diff.grouped_ops(context).concat();
+    for change in steps.iter().flat_map(|step| diff.iter_changes(step)) {
+        let differs = change.tag() != ChangeTag::Equal;
+        for (side, index) in sides
+            .iter_mut()
+            .zip([change.old_index(), change.new_index()])
+        {
+            side.extend(index.map(|index| (index, differs)));
+        }
+    }
+    sides
 }
 
 /// The hunks of a unified diff.

@@ -28,6 +28,8 @@ const ATTEMPTS_MAX: usize = 3;
 const REQUESTS_MAX: usize = 16;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_CONNECTIONS_MAX: usize = 8;
+const CONNECTION_LIMIT: &str = "SELECT rolconnlimit FROM pg_catalog.pg_roles \
+    WHERE rolname = session_user AND NOT rolsuper AND rolconnlimit >= 0";
 /// How long after its statement timeout a request stops waiting for the node.
 const GRACE: Duration = Duration::from_secs(5);
 
@@ -98,6 +100,8 @@ struct Pool {
     /// The node that accepted the last connection.
     preferred_url: String,
     was_refused: bool,
+    /// Half of the role's connection limit, so that its other clients are not refused.
+    connections_max: Option<usize>,
 }
 
 pub struct Database {
@@ -191,10 +195,13 @@ impl Database {
         result.map_err(Error::after_write)
     }
 
-    async fn permit(&self) -> Result<SemaphorePermit<'_>> {
-        let permit = timeout(QUEUE_TIMEOUT, self.permits.acquire()).await;
+    /// Waits for a request's turn.
+    pub async fn permit(&self) -> Result<SemaphorePermit<'_>> {
+        let share = REQUESTS_MAX.div_ceil(self.pool().connections_max.unwrap_or(REQUESTS_MAX));
+        let permit = timeout(QUEUE_TIMEOUT, self.permits.acquire_many(share as u32)).await;
         permit.ok().and_then(Result::ok).ok_or_else(|| {
-            let message = format!("the dashboard is already running {REQUESTS_MAX} queries");
+            let running = REQUESTS_MAX / share;
+            let message = format!("the dashboard is already running {running} queries");
             Error::new(StatusCode::TOO_MANY_REQUESTS, message)
         })
     }
@@ -225,7 +232,13 @@ impl Database {
             Some(role) => self.cluster.urls_as(role).map_err(Error::refused)?,
             None => self.cluster.urls(),
         };
-        let preferred = self.pool().preferred_url.clone();
+        let preferred = {
+            let mut pool = self.pool();
+            if pool.connections_max.is_some() {
+                pool.idle.clear();
+            }
+            pool.preferred_url.clone()
+        };
         urls.sort_by_key(|url| *url != preferred);
         let attempts = urls.into_iter().map(|url| open(url, scope, purpose));
         let connection = dbos_client::first_success(attempts.collect()).await;
@@ -241,9 +254,21 @@ impl Database {
                 .hint(&format!("`dbos up{}` starts them", self.cluster.flags())),
         })?;
         self.pool().preferred_url.clone_from(&connection.url);
-        let entered = timeout(CONNECT_TIMEOUT, enter(&connection.client, scope)).await;
-        entered.unwrap_or_else(|_| Err(no_response()))?;
+        let entered = timeout(CONNECT_TIMEOUT, async {
+            if scope.role.is_none() {
+                self.read_connection_limit(&connection.client).await?;
+            }
+            enter(&connection.client, scope).await
+        });
+        entered.await.unwrap_or_else(|_| Err(no_response()))?;
         Ok(connection)
+    }
+
+    async fn read_connection_limit(&self, client: &Client) -> Result<()> {
+        let row = client.query_typed(CONNECTION_LIMIT, &[]).await?.pop();
+        let limit: Option<i32> = row.map(|row| row.try_get(0)).transpose()?;
+        self.pool().connections_max = limit.map(|limit| (limit as usize / 2).max(1));
+        Ok(())
     }
 }
 
@@ -283,6 +308,8 @@ async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection
     let mut login = Login::parse(&url)?;
     if purpose == Purpose::Panel {
         login = login.for_service();
+        // Provenance names this actor for what a page reads, so no write of the user follows from it.
+        login.add_options("-c dbos.mount=dashboard");
     }
     login.add_options(&format!(
         "-c statement_timeout={}",

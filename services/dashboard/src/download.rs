@@ -77,7 +77,19 @@ async fn output(client: &Client, pool: i32, job: i64, task: Option<i64>) -> Resu
             .await?
     );
     let mut content = Vec::new();
+    let mut labelled = None;
     while let Some(chunk) = chunks.try_next().await? {
+        if let Some(task) = chunk.try_get::<_, Option<i64>>(1)?
+            && labelled.replace(task) != Some(task)
+        {
+            content.extend(
+                content
+                    .last()
+                    .is_some_and(|last| *last != b'\n')
+                    .then_some(b'\n'),
+            );
+            content.extend(format!("==> task {task} <==\n").bytes());
+        }
         content.extend_from_slice(chunk.try_get::<_, &[u8]>(0)?);
         if content.len() > BYTES_MAX {
             return Err(too_large().hint("use `dbos job logs`"));

@@ -4,9 +4,12 @@ use axum::Json;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use dbos_operation::{Failure, UNKNOWN};
 use serde::Serialize;
 use serde_json::json;
 use tokio_postgres::error::{DbError, ErrorPosition, Severity};
+
+use crate::console::Step;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -21,6 +24,8 @@ pub struct Error {
     hint: Option<Box<str>>,
     /// The character of the statement at which the error is, counted from 1.
     position: Option<u32>,
+    /// The statements of a script that have run before the error.
+    script: Option<Box<[Step]>>,
     /// The query of a failed panel.
     #[serde(skip)]
     sql: Option<Box<str>>,
@@ -35,6 +40,7 @@ impl Error {
             detail: None,
             hint: None,
             position: None,
+            script: None,
             sql: None,
         }
     }
@@ -42,6 +48,12 @@ impl Error {
     /// The request is well formed, but cannot be carried out.
     pub fn refused(message: impl ToString) -> Self {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, message)
+    }
+
+    /// The object of an action is no longer what the user has seen.
+    pub fn outdated(object: &str) -> Self {
+        let message = format!("{object} has changed since the page showed it, so nothing was done");
+        Self::new(StatusCode::CONFLICT, message).hint("look at its present state, and decide again")
     }
 
     /// No node responded, or the connection broke.
@@ -56,6 +68,11 @@ impl Error {
 
     pub fn with_sql(mut self, sql: &str) -> Self {
         self.sql = Some(sql.into());
+        self
+    }
+
+    pub fn after_steps(mut self, steps: Vec<Step>) -> Self {
+        self.script = Some(steps.into());
         self
     }
 
@@ -138,6 +155,19 @@ impl From<workflows::Error> for Error {
             workflows::Error::Database(error) => error.into(),
             workflows::Error::CommitUnknown(error) => Self::unavailable(error),
             other => Self::refused(other),
+        }
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        let base = match failure.code {
+            UNKNOWN => Self::unavailable(failure.message),
+            _ => Self::refused(failure.message),
+        };
+        Self {
+            hint: failure.hint.map(Into::into),
+            ..base
         }
     }
 }

@@ -14,7 +14,7 @@ pub const LIMITS: Limits = Limits {
 /// Excel reads a file as UTF-8 only if it starts with this.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-pub fn csv(table: &Table) -> Result<Vec<u8>> {
+pub fn csv(table: &Table) -> Result<String> {
     if table.more {
         let (rows, mib) = (LIMITS.rows, LIMITS.bytes >> 20);
         let error = Error::refused(format!("a download may have {rows} rows and {mib} MiB"));
@@ -25,18 +25,15 @@ pub fn csv(table: &Table) -> Result<Vec<u8>> {
     let mut file = BYTE_ORDER_MARK.to_owned();
     file.push_str(&line(table.columns.iter().map(name).collect()));
     for row in &table.rows {
-        file.push_str(&line(row.iter().zip(&table.columns).map(field).collect()));
+        file.push_str(&line(row.iter().map(field).collect()));
     }
-    Ok(file.into_bytes())
+    Ok(file)
 }
 
-fn field((cell, column): (&Value, &Column)) -> String {
-    let text = match cell {
-        Value::Null => return csv_field(None, false),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    // A cast to text spells a boolean out, and the protocol's text format does not.
-    let letter = text.get(..1).filter(|_| column.type_name == "bool");
-    csv_field(Some(letter.unwrap_or(&text)), false)
+fn field(cell: &Value) -> String {
+    match cell {
+        Value::Null => csv_field(None, false),
+        Value::String(text) => csv_field(Some(text), false),
+        other => csv_field(Some(&other.to_string()), false),
+    }
 }

@@ -10,12 +10,14 @@ use std::time::{Duration, Instant, SystemTime};
 
 use axum::http::{HeaderMap, StatusCode};
 use dbos_client::Login;
+use futures::FutureExt;
+use futures::future::ready;
 use serde::Deserialize;
 use tokio::time::{sleep, timeout};
 
 use crate::access::{carries, new_token};
 use crate::cluster::{Cluster, NodeAction, Process};
-use crate::database::Database;
+use crate::database::{Database, Purpose, Scope};
 use crate::error::{Error, Result};
 
 const LIFETIME: Duration = Duration::from_secs(12 * 3600);
@@ -66,6 +68,17 @@ impl Logins {
             credentials: credentials.clone(),
         });
         cluster.check().await?;
+        let (token, caller) = self.add(cluster, credentials);
+        // The first connection reads the role's connection limit, before a page needs several.
+        let scope = Scope::default();
+        let first = caller
+            .database
+            .read(&scope, Purpose::Panel, |_| ready(Ok(())).boxed());
+        first.await.map(|()| token)
+    }
+
+    /// Returns the new session's token.
+    fn add(&self, cluster: Arc<AsRole>, credentials: Credentials) -> (String, Arc<Caller>) {
         let mut sessions = self.sessions();
         sessions.retain(|old| {
             old.credentials.role != credentials.role || old.credentials == credentials
@@ -89,9 +102,9 @@ impl Logins {
             credentials,
             started: Instant::now(),
             expires: SystemTime::now() + LIFETIME,
-            caller,
+            caller: Arc::clone(&caller),
         });
-        Ok(token)
+        (token, caller)
     }
 
     pub fn log_out(&self, headers: &HeaderMap) {

@@ -7,13 +7,15 @@ use tokio_postgres::Client;
 
 use crate::database::{Database, Purpose, Scope};
 use crate::error::{Error, Result};
+use crate::file_diff;
 use crate::table::{self, Limits, Table};
 
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/sql.rs"));
 /// This query depends on the library's version, so the crate `workflows` supplies it.
 const WORKFLOW: &str = "workflows/show";
-/// This panel runs its query at two places, and compares the results.
+/// These panels run their query at several places, and compare the results.
 const FILE_DIFF: &str = "branches/file_diff";
+const FILE_SIDES: &str = "branches/file_sides";
 /// A backstop: the queries limit their own results.
 const LIMITS: Limits = Limits {
     rows: 20_000,
@@ -22,6 +24,7 @@ const LIMITS: Limits = Limits {
 
 #[derive(Clone, Deserialize)]
 pub struct Request {
+    /// The last one, which is a list's filter, is NULL if it is missing.
     #[serde(default)]
     params: Vec<Option<String>>,
     #[serde(flatten)]
@@ -40,7 +43,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     let files = FILES.iter().map(|(path, _)| path.trim_end_matches(".sql"));
     files
         .filter(|name| !name.starts_with("examples/"))
-        .chain([WORKFLOW, FILE_DIFF])
+        .chain([WORKFLOW, FILE_DIFF, FILE_SIDES])
 }
 
 /// The console's example queries. The first line of each is its question.
@@ -59,8 +62,12 @@ pub async fn run(database: &Database, name: &str, request: Request) -> Result<Re
     if !names().any(|known| known == name) {
         return Err(Error::new(StatusCode::NOT_FOUND, "no such panel"));
     }
-    if name == FILE_DIFF {
-        let table = crate::file_diff::run(database, &request.params, LIMITS).await?;
+    let compared = match name {
+        FILE_DIFF => Some(file_diff::unified(database, &request.params, LIMITS).await?),
+        FILE_SIDES => Some(file_diff::sides(database, &request.params, LIMITS).await?),
+        _ => None,
+    };
+    if let Some(table) = compared {
         return Ok(Response {
             sql: branches::text::CONTENT.into(),
             table,
@@ -75,7 +82,11 @@ pub async fn run(database: &Database, name: &str, request: Request) -> Result<Re
     })
 }
 
-async fn query(client: &Client, sql: Option<&'static str>, request: Request) -> Result<Response> {
+async fn query(
+    client: &Client,
+    sql: Option<&'static str>,
+    mut request: Request,
+) -> Result<Response> {
     let sql = match sql {
         Some(sql) => sql.to_owned(),
         None => {
@@ -84,6 +95,9 @@ async fn query(client: &Client, sql: Option<&'static str>, request: Request) -> 
         }
     };
     let statement = client.prepare(&sql).await?;
+    if request.params.len() + 1 == statement.params().len() {
+        request.params.push(None);
+    }
     let table = table::query(client, &statement, &request.params, LIMITS).await?;
     Ok(Response { sql, table })
 }

@@ -21,7 +21,6 @@ use crate::database::Database;
 use crate::error::{Error, Result};
 use crate::listener::{Peer, Port};
 use crate::logins::{Caller, Credentials, Logins};
-use crate::table::Table;
 use crate::{assets, console, download, export, panels};
 
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -226,10 +225,8 @@ async fn panel(
 async fn run_console(
     Extension(caller): Acting,
     body: Body<console::Request>,
-) -> Result<Json<Table>> {
-    console::run(&caller.database, body?.0, console::PAGE)
-        .await
-        .map(Json)
+) -> Result<Json<console::Response>> {
+    console::run(&caller.database, body?.0).await.map(Json)
 }
 
 async fn download_bytes(
@@ -248,7 +245,7 @@ async fn download_csv(Extension(caller): Acting, body: Body<console::Request>) -
             "a download cannot write",
         ));
     }
-    let table = console::run(&caller.database, request, export::LIMITS).await?;
+    let table = console::query(&caller.database, request, export::LIMITS).await?;
     let headers = [
         (header::CONTENT_TYPE, "text/csv; charset=utf-8"),
         (

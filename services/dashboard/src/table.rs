@@ -32,6 +32,15 @@ pub struct Column {
     pub type_name: String,
 }
 
+impl Column {
+    pub fn text(name: &str) -> Self {
+        Self {
+            name: name.into(),
+            type_name: "text".into(),
+        }
+    }
+}
+
 #[derive(Debug, Default, Serialize)]
 pub struct Table {
     pub columns: Vec<Column>,
@@ -52,6 +61,19 @@ impl Table {
         }
     }
 
+    /// The result of a statement without columns.
+    pub fn changed(affected: u64) -> Self {
+        Self {
+            affected,
+            ..Self::default()
+        }
+    }
+
+    pub fn truncate(&mut self, rows: usize) {
+        self.more |= self.rows.len() > rows;
+        self.rows.truncate(rows);
+    }
+
     pub fn push(&mut self, row: Vec<Value>, limits: Limits) {
         self.more |= self.rows.len() >= limits.rows || self.bytes >= limits.bytes;
         if !self.more {
@@ -70,6 +92,16 @@ pub fn columns(statement: &Statement) -> Vec<Column> {
     statement.columns().iter().map(column).collect()
 }
 
+pub fn check_parameters(statement: &Statement, params: &[Option<String>]) -> Result<()> {
+    let (needed, given) = (statement.params().len(), params.len());
+    if needed != given {
+        return Err(Error::refused(format!(
+            "the query has {needed} parameters, but {given} were given"
+        )));
+    }
+    Ok(())
+}
+
 /// Runs a prepared statement to its end. It is refused beforehand if a column cannot be decoded.
 pub async fn query(
     client: &Client,
@@ -77,12 +109,7 @@ pub async fn query(
     params: &[Option<String>],
     limits: Limits,
 ) -> Result<Table> {
-    let (needed, given) = (statement.params().len(), params.len());
-    if needed != given {
-        return Err(Error::refused(format!(
-            "the query has {needed} parameters, but {given} were given"
-        )));
-    }
+    check_parameters(statement, params)?;
     if let Some(column) = statement
         .columns()
         .iter()

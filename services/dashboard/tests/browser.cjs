@@ -1,5 +1,6 @@
 // Uses the dashboard in headless Chromium, as a person would. The cluster has three nodes, and
-// populate.sh has filled it. For an https URL, the cluster is secure, and only the login is checked.
+// populate.sh has filled it. For an https URL, the cluster is secure, and only the login is checked,
+// and TEXT is the dashboard's token.
 //
 // usage: node browser.cjs DBOS URL TEXT SCREENSHOT_FOLDER
 
@@ -9,8 +10,10 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { chromium } = require("playwright-core");
 
+const { address, capture, confirm, dbos, loaded, origin, press, region, sees } = require("./browsing.cjs");
+const decisions = require("./decisions.cjs");
+
 const [program, url, text, screenshots] = process.argv.slice(2);
-const origin = new URL(url).origin;
 const workflows = { database: "shop", schema: "dbos" };
 
 /** Each page, its parameters, and texts that it must show. */
@@ -23,9 +26,9 @@ const PAGES = [
   ["jobs", {}, [text, "a worker that fits", "Ended per minute"]],
   ["job", { id: 1 }, [text, "exit 0"]],
   ["job", { id: 2 }, ["publish", "broken", "exit 3", text]],
-  ["job", { id: 2, task: 2 }, ["broken"]],
+  ["job", { id: 2, task: 2 }, ["broken", "State of the task"]],
   ["job", { id: 3 }, ["absent", text]],
-  ["job", { id: 4, span: "week" }, ["Processors in use", "Not measured"]],
+  ["job", { id: 4, span: "week" }, ["Processors in use", "Not measured", "/dev/null", "sleep 1000"]],
   ["workers", { period: 3600 }, ["node-1", "succeeded"]],
   ["worker", { id: 1 }, ["ready", "Processors in use"]],
   ["services", {}, ["healthy", "30 2 1 1 *", "onerror"]],
@@ -33,11 +36,12 @@ const PAGES = [
   ["schedule", { name: "nightly" }, ["UTC"]],
   ["files", {}, [text, "in 4 files"]],
   ["files", { user: "dbos" }, [text, "8 B in 2 files"]],
-  ["files", { user: "dbos", path: `/${text}/${text}` }, [text, "Preview"]],
-  ["files", { user: "dbos", path: "/docs/deep/b.bin" }, ["00 01 02 03 04"]],
+  ["files", { user: "dbos", path: `/${text}/${text}`, content: "shown" }, [text, "Preview"]],
+  ["files", { user: "dbos", path: "/docs/deep/b.bin", content: "shown" }, ["00 01 02 03 04"]],
   ["queues", {}, ["orders", "news", "reader"]],
   ["queue", { name: "orders" }, [text, "ready"]],
-  ["queue", { name: "sub:reader" }, ["Depth"]],
+  ["queue", { name: "sub:reader" }, ["Lag", text]],
+  ["letter", { name: "orders", id: 1 }, [text, "Payload"]],
   ["topic", { name: "news" }, [text, "reader"]],
   ["workflows", {}, [text, "paid"]],
   ["workflow", { ...workflows, id: text }, [text, "charge", "ValueError"]],
@@ -45,31 +49,12 @@ const PAGES = [
   ["provenance", { node: `file:dbos:/${text}/${text}` }, [text, "user"]],
   ["branches", {}, ["trial", "rehearsal"]],
   ["branch", { name: "trial", user: "dbos", path: "/docs/a.txt" }, [text, "-abc", "queue orders"]],
-  ["branch", { name: "rehearsal" }, ["table fresh", "the trunk has created it"]],
+  ["branch", { name: "rehearsal" }, ["table fresh", "the trunk has created it", "1 conflict"]],
   ["statements", {}, ["Lock waits", "Median"]],
   ["backups", {}, ["snapshot", "covered", /\d problems?/]],
   ["quotas", {}, ["capped", "connections", "cpus"]],
   ["sql", {}, [text, "Who used the processors"]],
 ];
-
-const dbos = (...args) => execFileSync(program, args, { encoding: "utf8" }).trim();
-const address = (name, params = {}) => `${origin}/#/${name}?${new URLSearchParams(params)}`;
-const region = (page, name) => page.getByRole("region", { name, exact: true });
-const sees = (scope, words) => scope.getByText(words).filter({ visible: true }).first().waitFor();
-const press = (scope, name) => scope.getByRole("button", { name, exact: true }).first().click();
-
-const capture = (page, name) => page.screenshot({ path: path.join(screenshots, `${name}.png`) });
-
-async function confirm(page, scope, name) {
-  await press(scope, name);
-  await press(page.getByRole("dialog"), name);
-}
-
-async function loaded(page) {
-  await page.waitForFunction(
-    () => document.querySelector(".panel") && !document.querySelector(".loading"),
-  );
-}
 
 async function everyPageShowsItsData(page) {
   const looks = [
@@ -101,7 +86,7 @@ async function everyPanelOpensInTheConsole(page) {
     await page.goto(address(name, params));
     await loaded(page);
     const links = page.getByRole("link", { name: "Open in console" });
-    const count = await page.locator(".panel").count();
+    const count = await links.count();
     for (let index = 0; index < count; index++) {
       await page.goto(address(name, params));
       const [response] = await Promise.all([
@@ -140,6 +125,10 @@ async function longListsHavePages(page) {
     "2",
     "1",
   ]);
+  await region(page, "Jobs").getByRole("link", { name: "1", exact: true }).click();
+  await sees(page, "Details");
+  await page.goBack();
+  await sees(region(page, "Jobs"), "Page 2");
 }
 
 async function workflowsAreCancelledResumedAndForked(page) {
@@ -226,7 +215,7 @@ async function pagesShowAnEarlierMoment(page) {
   dbos("fs", "rm", "/docs/a.txt");
   await page.goto(address("files", { user: "dbos", path: "/docs/a.txt" }));
   await sees(page, "There is no such file");
-  await page.goto(address("files", { user: "dbos", path: "/docs/a.txt", at }));
+  await page.goto(address("files", { user: "dbos", path: "/docs/a.txt", content: "shown", at }));
   await sees(region(page, "Preview"), /^abc$/);
   for (const [name, params] of PAGES) {
     await page.goto(address(name, { ...params, at }));
@@ -291,14 +280,19 @@ async function problemsAreFoundAndFixed(page) {
   await sees(region(page, "Output"), text);
   await capture(page, "crash");
   assert.ok((await downloaded()).startsWith(text));
+  await page.getByRole("spinbutton").fill("99999999999");
+  await sees(page, "enter 0 to 1000");
   await page.getByRole("spinbutton").fill("0");
-  await confirm(page, page, "Scale");
+  await page.keyboard.press("Enter");
+  await press(page.getByRole("dialog"), "Scale");
   await sees(region(page, "State"), "0 of 0");
   await page.goto(address("worker", { id: 1 }));
   await confirm(page, page, "Drain");
   await press(page, "Resume");
   await sees(region(page, "State"), /^ready$/);
   await page.goto(address("queue", { name: "orders" }));
+  await region(page, "Dead letters").getByRole("link", { name: "1", exact: true }).click();
+  await sees(region(page, "Message"), text);
   await confirm(page, page, "Redrive");
   await sees(page, "There are no dead letters");
   await page.goto(address("files", { user: "dbos", path: "/docs/deep/b.bin" }));
@@ -327,10 +321,21 @@ async function aUserLogsInOverHttps(page) {
     assert.deepEqual(await page.locator(".failure").allTextContents(), [], name);
   }
   await capture(page, "not-a-monitor");
-  await press(page, "Log out ann");
+  dbos("job", "submit", "--", "true");
+  for (const [name, params] of [["job", { id: 1 }], ["files", { user: "dbos" }]]) {
+    await page.goto(address(name, params));
+    await sees(page, "not permitted");
+  }
+  await sees(page.getByRole("group", { name: "Account" }), "ann");
+  await press(page, "Log out");
   await page.getByLabel("Password").waitFor();
   const stored = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage]));
   assert.doesNotMatch(stored, /session_user/);
+  await page.goto(`${origin}/?token=${text}`);
+  await sees(page.getByRole("group", { name: "Account" }), "dbos");
+  await press(page, "Log out");
+  await page.getByLabel("Password").waitFor();
+  assert.doesNotMatch(await page.evaluate(() => JSON.stringify(localStorage)), /token/);
 }
 
 async function aFailoverIsSeenLive(page) {
@@ -397,7 +402,9 @@ async function main() {
       theConsoleHighlightsAndCompletes,
       aLockWaitIsEnded,
       problemsAreFoundAndFixed,
+      ...decisions.checks,
       aFailoverIsSeenLive,
+      decisions.aClusterWithoutNodesIsRed,
     ];
     for (const check of url.startsWith("https:") ? [aUserLogsInOverHttps] : checks) {
       await check(page).catch(async (error) => {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import test from "node:test";
 
 import { completions, names, tokens } from "../web/console/syntax.js";
-import { errorPosition } from "../web/format.js";
+import { difference, errorPosition, exact, permissions } from "../web/format.js";
 import { readable } from "../web/pickle.js";
 import { Terminal } from "../web/terminal.js";
 
@@ -72,6 +72,14 @@ test("colours are kept, and other control characters are visible", () => {
 
 test("an error's position is marked in its line", () => {
   assert.equal(errorPosition("SELECT '😀',\n  nothing\nFROM t", 15), "LINE 2:   nothing\n          ^");
+});
+
+test("modes, numbers and differences are shown exactly", () => {
+  assert.deepEqual([0o4755, 0o2640, 0o1777].map(permissions), ["rwsr-xr-x", "rw-r-S---", "rwxrwxrwt"]);
+  assert.deepEqual([2021, 0.1 + 0.2].map(exact), ["2021", "0.3"]);
+  const long = "n".repeat(3000);
+  assert.deepEqual(difference(`${long}😀x`, `${long}😁x`), [`…${"n".repeat(40)}`, "😀", "x"]);
+  assert.deepEqual(difference("aa", "aaa"), ["aa", "", ""]);
 });
 
 test("SQL is split into tokens without losing text", () => {

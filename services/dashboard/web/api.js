@@ -1,21 +1,29 @@
 // Requests to the dashboard's server, and the token that they carry.
 
 const TOKEN_KEY = "dbos.token";
-/** A login's token is in `sessionStorage`, so it belongs to one tab. */
-let token = sessionStorage.getItem(TOKEN_KEY) ?? localStorage.getItem(TOKEN_KEY);
+/** The status of a request that has reached no node. */
+export const UNREACHABLE = 503;
+
+/**
+ * A login's token is in `sessionStorage`, so it belongs to one tab.
+ * @returns {string}
+ */
+export function token() {
+  return sessionStorage.getItem(TOKEN_KEY) ?? localStorage.getItem(TOKEN_KEY) ?? "";
+}
 
 /**
  * Sends a GET request, or a POST request if there is a body. It never throws.
  * @param {string} path
- * @param {object} [body]
- * @param {AbortSignal} [signal]
+ * @param {Row} [body]
+ * @param {{signal?: AbortSignal, bearer?: string}} options
  * @returns {Promise<Reply<Row>>}
  */
-export async function request(path, body, signal) {
+export async function request(path, body, { signal, bearer = token() } = {}) {
   try {
     const response = await fetch(`api/${path}`, {
       method: body ? "POST" : "GET",
-      headers: { "content-type": "application/json", authorization: `Bearer ${token ?? ""}` },
+      headers: { "content-type": "application/json", authorization: `Bearer ${bearer}` },
       body: body && JSON.stringify(body),
       signal,
     });
@@ -25,13 +33,15 @@ export async function request(path, body, signal) {
     const reply = await response.json();
     return response.ok ? { value: reply } : { ...reply, status: response.status };
   } catch {
-    if (signal?.aborted)
-      return {
-        error: { message: "stopped; a write that was already committing may have succeeded" },
-      };
-    return {
-      error: { message: "the dashboard's server does not respond", hint: "`dbos up` starts it" },
-    };
+    const cause = signal?.aborted ? "stopped" : "the dashboard's server does not respond";
+    const error =
+      path === "actions" || body?.write
+        ? {
+            message: `outcome unknown: ${cause}`,
+            hint: "check whether the change was made before you repeat it",
+          }
+        : { message: cause, hint: signal?.aborted ? null : "`dbos up` starts it" };
+    return { error, status: UNREACHABLE };
   }
 }
 
@@ -40,23 +50,35 @@ export async function request(path, body, signal) {
  * @returns {Promise<void>}
  */
 export async function adoptToken() {
-  const offered = new URLSearchParams(location.search).get("token");
-  if (!offered) return;
+  const bearer = new URLSearchParams(location.search).get("token");
+  if (!bearer) return;
   history.replaceState(null, "", location.pathname + location.hash);
-  const previous = token;
-  token = offered;
-  if ((await request("state")).value?.has_token) {
-    localStorage.setItem(TOKEN_KEY, offered);
+  if ((await request("state", undefined, { bearer })).value?.has_token) {
+    localStorage.setItem(TOKEN_KEY, bearer);
     sessionStorage.removeItem(TOKEN_KEY);
-  } else token = previous;
+  }
 }
 
 /**
- * Continues with a login's token, or with none. The reload discards the previous user's data.
+ * Continues with a login's token. The reload discards the previous user's data.
  * @param {string} next
  * @returns {void}
  */
 export function switchUser(next) {
   sessionStorage.setItem(TOKEN_KEY, next);
+  location.reload();
+}
+
+/**
+ * Ends a login, and removes the tokens and the console's texts from the browser.
+ * @returns {Promise<void>}
+ */
+export async function logOut() {
+  await request("logout", {});
+  // Until then, a rendering may store the console's text again.
+  addEventListener("pagehide", () => {
+    sessionStorage.clear();
+    for (const key of [TOKEN_KEY, "dbos.history"]) localStorage.removeItem(key);
+  });
   location.reload();
 }

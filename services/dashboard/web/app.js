@@ -4,16 +4,17 @@ import { adoptToken } from "./api.js";
 import { printable } from "./format.js";
 import { activityPage, procedurePage } from "./pages/activity.js";
 import { backupsPage } from "./pages/backups.js";
-import { branchPage, branchesPage } from "./pages/branches.js";
+import { branchPage } from "./pages/branch.js";
+import { branchesPage } from "./pages/branches.js";
 import { clusterPage, nodePage, partitionPage } from "./pages/cluster.js";
 import { consolePage } from "./pages/console.js";
 import { filesPage } from "./pages/files.js";
 import { jobPage } from "./pages/job.js";
 import { jobsPage } from "./pages/jobs.js";
-import { loginView, logoutButton } from "./pages/login.js";
+import { account, loginView } from "./pages/login.js";
 import { problemCount } from "./pages/problems.js";
 import { provenancePage } from "./pages/provenance.js";
-import { queuePage, queuesPage, topicPage } from "./pages/queues.js";
+import { letterPage, queuePage, queuesPage, topicPage } from "./pages/queues.js";
 import { quotasPage } from "./pages/quotas.js";
 import { schedulePage, servicePage, servicesPage } from "./pages/services.js";
 import { statementPage, statementsPage } from "./pages/statements.js";
@@ -47,6 +48,7 @@ const PAGES = new Map(
     files: filesPage,
     queues: queuesPage,
     queue: queuePage,
+    letter: letterPage,
     topic: topicPage,
     workflows: workflowsPage,
     workflow: workflowPage,
@@ -121,7 +123,6 @@ function navigation(page) {
     </div>
     <nav aria-label="Sections">${SECTIONS.map(entry)}</nav>
     <button class="quiet theme" @click=${switchTheme}>Use ${other} theme</button>
-    ${logoutButton()}
   </aside>`;
 }
 
@@ -150,7 +151,7 @@ function draw() {
           <h1>${printable(page.title)}</h1>
         </div>
         <div class="buttons">${page.actions}</div>
-        ${problemCount()} ${timeControl()}
+        ${problemCount()} ${timeControl()} ${account()}
       </header>
       ${server.has_token || !server.isReachable ? nothing : noToken}
       <div class="panels">${page.body}</div>

@@ -1,6 +1,7 @@
 // Numbers, times and bytes as text. A missing value is a dash.
 
 const DASH = "–";
+const CONTEXT_CHARACTERS = 40;
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const compact = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
@@ -21,6 +22,15 @@ export function count(value) {
  */
 export function rounded(value) {
   return compact.format(value);
+}
+
+/**
+ * All digits, without the errors of binary fractions.
+ * @param {number} value
+ * @returns {string}
+ */
+export function exact(value) {
+  return String(Number.isInteger(value) ? value : Number(value.toPrecision(15)));
 }
 
 /**
@@ -78,6 +88,65 @@ export function time(value) {
   if (Number.isNaN(ms)) return String(value ?? DASH);
   const [day, clock] = localIso(ms).split("T");
   return localIso(Date.now()).startsWith(day) ? clock : `${day} ${clock}`;
+}
+
+/**
+ * A time on an axis that covers `span` milliseconds. A long axis shows dates, and a short one no year.
+ * @param {number} ms
+ * @param {number} span
+ * @returns {string}
+ */
+export function timeTick(ms, span) {
+  if (span > 30 * 86_400_000) return localIso(ms).slice(0, 10);
+  return time(ms).replace(/^\d{4}-(.*):00$/, "$1");
+}
+
+/**
+ * Permission bits as `ls -l` shows them.
+ * @param {number} mode
+ * @returns {string}
+ */
+export function permissions(mode) {
+  const letters = [..."rwxrwxrwx"].map((letter, index) => (mode & (256 >> index) ? letter : "-"));
+  for (const [index, special] of [..."sst"].entries()) {
+    const place = 3 * index + 2;
+    if (mode & (0o4000 >> index))
+      letters[place] = letters[place] === "x" ? special : special.toUpperCase();
+  }
+  return letters.join("");
+}
+
+/**
+ * A JSON object of resources as `gpu=2, licence=1`; null if it has none.
+ * @param {string | null} json
+ * @returns {string | null}
+ */
+export function resources(json) {
+  const amounts = Object.entries(JSON.parse(json ?? "{}") ?? {}).filter(([, amount]) => amount);
+  return printable(amounts.map(([name, amount]) => `${name}=${amount}`).join(", ")) || null;
+}
+
+/**
+ * Splits a text into what it shares with the start of `other`, the part that differs, and the shared end.
+ * A long shared part keeps only the characters near the difference.
+ * @param {string} text
+ * @param {string} other
+ * @returns {[string, string, string]}
+ */
+export function difference(text, other) {
+  const [a, b] = [[...text], [...other]];
+  const shortest = Math.min(a.length, b.length);
+  let start = 0;
+  while (start < shortest && a[start] === b[start]) start++;
+  let end = 0;
+  while (end < shortest - start && a.at(-1 - end) === b.at(-1 - end)) end++;
+  const before = a.slice(Math.max(0, start - CONTEXT_CHARACTERS), start).join("");
+  const after = a.slice(a.length - end, a.length - end + CONTEXT_CHARACTERS).join("");
+  return [
+    start > CONTEXT_CHARACTERS ? `…${before}` : before,
+    a.slice(start, a.length - end).join(""),
+    end > CONTEXT_CHARACTERS ? `${after}…` : after,
+  ];
 }
 
 /**

@@ -1,4 +1,5 @@
-// The address of a page: `#/job?pool=0&id=7`. The parameter `at` selects an earlier moment.
+// The address of a page: `#/job?pool=0&id=7`. The parameter `at` selects an earlier moment, and
+// each parameter `page.LIST` is the position in a list.
 
 /** The largest int8, as the cursor of a first page in descending order. */
 export const NEWEST = "9223372036854775807";
@@ -45,13 +46,17 @@ export function href(page, params = {}) {
 }
 
 /**
- * A link to the current page with some parameters changed.
+ * A link to the current page with some parameters changed. The lists start over, unless the change
+ * names a position or only the moment.
  * @param {Params} changes
  * @returns {string}
  */
 export function changed(changes) {
   const { page, params } = route();
-  return href(page, { ...Object.fromEntries(params), ...changes });
+  const isPosition = (/** @type {string} */ name) => name.startsWith("page.");
+  const keepsPositions = Object.keys(changes).some((name) => isPosition(name) || name === "at");
+  const kept = [...params].filter(([name]) => keepsPositions || !isPosition(name));
+  return href(page, { ...Object.fromEntries(kept), ...changes });
 }
 
 /**

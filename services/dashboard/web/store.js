@@ -3,7 +3,7 @@
 // A page calls `query` while it renders, and gets the latest result. A response renders the page
 // again. A query that the last rendering did not use is dropped.
 
-import { request } from "./api.js";
+import { UNREACHABLE, request } from "./api.js";
 import { moment } from "./route.js";
 
 const EVERY_MS = 2000;
@@ -62,6 +62,14 @@ export function snapshots() {
 }
 
 /**
+ * The role whose rights the pages have. The query also tells whether a node responds.
+ * @returns {Query}
+ */
+export function identity() {
+  return query("cluster/role", [], { presentOnly: true, pace: "steady" });
+}
+
+/**
  * @param {string} name
  * @param {Param[]} values
  * @param {QueryOptions} options
@@ -72,7 +80,8 @@ export function query(name, values = [], options = {}) {
     value === null || value === undefined ? null : String(value),
   );
   const at = options.presentOnly ? null : moment();
-  const key = JSON.stringify([name, params, options.database, options.schema, at]);
+  const { database, schema, version, round } = options;
+  const key = JSON.stringify([name, params, database, schema, version, round, at]);
   const fresh = {
     name,
     params,
@@ -106,6 +115,7 @@ export async function run(item) {
   });
   const duration = performance.now() - started;
   item.error = reply.error;
+  item.isUnreachable = reply.status === UNREACHABLE;
   item.sql = (reply.error ? reply.sql : reply.value.sql) ?? item.sql;
   item.rows = reply.value && byName(/** @type {ResultTable} */ (reply.value));
   item.more = reply.value?.more;
@@ -115,7 +125,9 @@ export async function run(item) {
   item.interval = Math.min(INTERVAL_MS_MAX, Math.max(every, isOutage ? 0 : cost));
   item.lastDuration = duration;
   // The past does not change. `refresh` may have asked for another run meanwhile.
-  if (item.due > 0 && (!item.at || reply.error)) item.due = performance.now() + item.interval;
+  const isFinal = (item.at || item.options.version) && !reply.error;
+  if (isFinal) item.interval = 0;
+  else if (item.due > 0) item.due = performance.now() + item.interval;
   item.isRunning = false;
   redraw();
 }
@@ -154,7 +166,7 @@ export function drawNow() {
  * @returns {void}
  */
 export function refresh() {
-  for (const item of queries.values()) item.due = 0;
+  for (const item of queries.values()) if (!item.options.version) item.due = 0;
   runDue();
   readServer();
 }

@@ -16,6 +16,15 @@ interface Failure {
   hint?: string | null;
   /** The character of the statement at which the error is, counted from 1. */
   position?: number | null;
+  /** The statements of a script that have run before the error. */
+  script?: Step[] | null;
+}
+
+interface Step {
+  statement: string;
+  is_rolled_back: boolean;
+  /** Null for the script's last query. */
+  result: ResultTable | null;
 }
 
 interface ResultTable {
@@ -44,6 +53,10 @@ interface QueryOptions extends Scope {
   pace?: "steady" | "bounded" | "scan";
   /** Its tables have no history, so it is not run for an earlier moment. */
   presentOnly?: boolean;
+  /** It runs once for each value of this, and again only after an error. */
+  version?: string;
+  /** Another value discards the result, and runs it at once. */
+  round?: number;
 }
 
 interface Query {
@@ -54,6 +67,7 @@ interface Query {
   /** Undefined until the first response. */
   rows?: Row[];
   error?: Failure;
+  isUnreachable?: boolean;
   sql?: string;
   /** True if the server has left rows out. */
   more?: boolean;
@@ -88,6 +102,8 @@ interface ChartSpec {
   isTime: boolean;
   series: { label: string; values: (number | null)[] }[];
   format: (value: number) => string;
+  /** For the legend, if that shows more digits than the axis. */
+  legend?: (value: number) => string;
   /** Positions on the x axis to mark with a line. */
   marks?: number[];
 }

@@ -1,5 +1,5 @@
 -- Enqueues those of the workflows $1 that have neither a result nor an error.
--- $2 is the queue and $3 the partition key; both may be NULL.
+-- $2 is the queue and $3 the partition key; both may be NULL. $4 is the status that they must have, or NULL.
 UPDATE {schema}.workflow_status s
 SET status = 'ENQUEUED',
     owner_xid = NULL, -- if workflow_status.creator_xid
@@ -14,5 +14,5 @@ SET status = 'ENQUEUED',
     started_at_epoch_ms = NULL,
     updated_at = (extract(epoch FROM now()) * 1000)::int8,
     completed_at = NULL
-WHERE s.workflow_uuid = ANY ($1) AND s.status NOT IN ('SUCCESS', 'ERROR')
+WHERE s.workflow_uuid = ANY ($1) AND s.status NOT IN ('SUCCESS', 'ERROR') AND s.status = coalesce($4::text, s.status)
 RETURNING s.workflow_uuid

@@ -79,12 +79,22 @@ impl Workflows {
 
     /// Enqueues the workflows again, unless they ended with a result or an error. They continue
     /// after their last recorded step. If an id is unknown, nothing is resumed.
-    pub async fn resume(&mut self, ids: &[String], placement: &Placement) -> Result<Vec<Outcome>> {
+    ///
+    /// With `status`, only the workflows that have it change.
+    pub async fn resume(
+        &mut self,
+        ids: &[String],
+        placement: &Placement,
+        status: Option<&str>,
+    ) -> Result<Vec<Outcome>> {
         let ids = unseen(ids.to_vec(), &mut HashSet::new());
         self.transact(async |transaction, schema| {
             let sql = schema.render(include_str!("../sql/resume.sql"));
             let resumed = transaction
-                .query(&sql, &[&ids, &placement.queue, &placement.partition_key])
+                .query(
+                    &sql,
+                    &[&ids, &placement.queue, &placement.partition_key, &status],
+                )
                 .await?;
             report(transaction, schema, &ids, &resumed).await
         })

@@ -16,6 +16,7 @@
 
 pub mod admin;
 pub mod clauses;
+pub mod control;
 pub mod ddl;
 mod dialect;
 pub mod lexer;

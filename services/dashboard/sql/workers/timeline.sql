@@ -1,12 +1,13 @@
--- The running attempts of pool $1, and the last 1,000 that ended within $2 seconds.
+-- The running attempts of pool $1, and the last 1,000 that ended within $2 seconds. $3 selects one worker.
 SELECT a.*, left(j.name, 100) AS name, w.name AS worker_name
-FROM ((SELECT worker_id, job_id, task_index, started_at, finished_at, cause, exit_code
+FROM ((SELECT worker_id, job_id, task_index, started_at, finished_at, cause, exit_code, signal
        FROM sched.attempt
        WHERE pool = $1::int4 AND finished_at > now() - $2::int4 * interval '1 second'
+         AND ($3::int4 IS NULL OR worker_id = $3)
        ORDER BY finished_at DESC LIMIT 1000)
       UNION ALL
-      (SELECT worker_id, job_id, task_index, started_at, NULL::timestamptz, NULL::text, NULL::int4
-       FROM sched.running WHERE pool = $1 LIMIT 1000)) a
+      (SELECT worker_id, job_id, task_index, started_at, NULL::timestamptz, NULL::text, NULL::int4, NULL::int4
+       FROM sched.running WHERE pool = $1 AND ($3 IS NULL OR worker_id = $3) LIMIT 1000)) a
 LEFT JOIN sched.job j ON j.pool = $1 AND j.job_id = a.job_id
 LEFT JOIN sched.worker w ON w.pool = $1 AND w.worker_id = a.worker_id
 ORDER BY a.worker_id, a.started_at

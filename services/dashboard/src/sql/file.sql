@@ -1,4 +1,4 @@
--- The blocks of the file $3 in directory $2 of user $1, each with the file's size and its own offset.
+-- The blocks of the regular file $3 in directory $2 of user $1, each with the file's size and its own offset.
 -- A missing block is NULL. An empty file has one row, and so has one of more than $4 bytes.
 SELECT f.size, n * f.block_size,
        CASE f.kind
@@ -12,3 +12,4 @@ FROM directory f,
                              ELSE 0 END) n
 WHERE f.home = (SELECT home FROM fs_user WHERE user_name = $1::text)
   AND f.user_name = $1::text AND f.parent = $2::text AND f.name = $3::text AND f.kind <> 0
+  AND coalesce(f.mode >> 12, 0) IN (0, 8)

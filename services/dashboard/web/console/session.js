@@ -5,17 +5,20 @@ import { moment } from "../route.js";
 import { redraw, server } from "../store.js";
 import { report } from "../ui/actions.js";
 import { save } from "../ui/download.js";
+import { tokens } from "./syntax.js";
 
 /** The next user of the browser must not see the queries of one who has logged in. */
 const storage = () => (server.role === null ? localStorage : sessionStorage);
 const historyKey = () => `dbos.history${server.role ?? ""}`;
+const draftKey = () => `dbos.draft${server.role ?? ""}`;
 const HISTORY_ENTRIES = 30;
 /** Longer queries are not remembered, because the browser's storage is small. */
 const HISTORY_CHARACTERS_MAX = 20_000;
+const DRAFT_CHARACTERS_MAX = 1_000_000;
 const PARAMS_MAX = 50;
 
 /** @typedef {Scope & {sql: string, params: (string | null)[]}} Statement */
-/** @typedef {Statement & {at: string | null, write: boolean}} Request */
+/** @typedef {Statement & {at: string | null, write: boolean, whole?: boolean}} Request */
 
 export const session = {
   sql: "",
@@ -40,21 +43,32 @@ export const session = {
    */
   result: null,
   showsChart: false,
+  /** The query of the address that was last loaded. */
+  address: "",
 };
+
+let isRestored = false;
+
+/**
+ * Keeps the text across a reload of the tab. The first call restores it.
+ * @returns {void}
+ */
+export function keepDraft() {
+  if (!isRestored) Object.assign(session, JSON.parse(sessionStorage.getItem(draftKey()) ?? "{}"));
+  isRestored = true;
+  const { sql, params, database, schema, address } = session;
+  if (sql.length + address.length > DRAFT_CHARACTERS_MAX) sessionStorage.removeItem(draftKey());
+  else sessionStorage.setItem(draftKey(), JSON.stringify({ sql, params, database, schema, address }));
+}
 
 /**
  * The values of `$1`, `$2` and so on. Strings, comments and function bodies have none.
  * @returns {(string | null)[]}
  */
 export function parameters() {
-  const code = session.sql.replace(
-    /--.*|\/\*[^]*?\*\/|'[^']*'|"[^"]*"|(\$(?:[a-z_]\w*)?\$)[^]*?\1/gi,
-    " ",
-  );
-  const count = [...code.matchAll(/(?<![\w$])\$(\d+)/g)].reduce(
-    (most, [, number]) => Math.max(most, Number(number)),
-    0,
-  );
+  const count = (/\$\d/.test(session.sql) ? tokens(session.sql) : [])
+    .filter(({ text }) => /^\$\d+$/.test(text))
+    .reduce((most, { text }) => Math.max(most, Number(text.slice(1))), 0);
   return Array.from(
     { length: Math.min(count, PARAMS_MAX) },
     (_, index) => session.params[index] ?? null,
@@ -98,7 +112,8 @@ export function execute(explain = false) {
     saveHistory([statement, ...history().filter(({ sql }) => sql !== statement.sql)]);
   const at = explain ? null : moment();
   const sql = explain ? `EXPLAIN\n${statement.sql}` : statement.sql;
-  send({ ...statement, at, sql, write: session.write && !explain && !moment() }, [0]);
+  const write = session.write && !explain && !moment();
+  send({ ...statement, at, sql, write, whole: write || session.showsChart }, [0]);
 }
 
 /**
@@ -121,7 +136,7 @@ async function exclusively(path, body) {
   const own = { controller: new AbortController(), write: body.write };
   session.running = own;
   redraw();
-  const reply = await request(path, body, own.controller.signal);
+  const reply = await request(path, body, { signal: own.controller.signal });
   if (session.running !== own) return null;
   session.running = null;
   redraw();
@@ -141,11 +156,12 @@ export async function send(sent, offsets) {
 }
 
 /**
- * Runs the query again, read-only, and saves all its rows.
- * @param {Request} sent
+ * Saves all rows of a result. A read-only query runs again for that, and any other request does not.
+ * @param {NonNullable<typeof session.result>} result
  * @returns {Promise<void>}
  */
-export async function download(sent) {
-  const reply = await exclusively("console.csv", { ...sent, write: false });
-  if (reply) save(reply, "result.csv");
+export async function download({ sent, reply }) {
+  const csv = reply.value?.csv;
+  const file = sent.write ? { value: { file: new Blob([csv]) } } : await exclusively("console.csv", sent);
+  if (file) save(file, "result.csv");
 }

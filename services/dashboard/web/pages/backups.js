@@ -24,19 +24,30 @@ function backupPanel(title, name, columns, none) {
 }
 
 /**
- * @param {Row} row
+ * @param {Row} store
  * @returns {View}
  */
-function health({ failure, damage, is_old: isOld }) {
-  if (failure) return html`${badge("failed")} ${format.printable(failure)}`;
-  if (damage) return html`${badge("damaged", "bad")} ${format.printable(damage)}`;
-  return isOld ? badge("old", "warn") : badge("healthy");
+function storeState({ problems }) {
+  const line = (/** @type {string[]} */ [kind, cause]) =>
+    html`<p>${badge(kind.replace("backup_", ""), "bad")} ${format.printable(cause)}</p>`;
+  return problems === null ? badge("healthy") : JSON.parse(problems).map(line);
+}
+
+/**
+ * A failed verification does not say which backups are whole.
+ * @param {Row} row A backup or a period.
+ * @param {View} otherwise
+ * @returns {View}
+ */
+function unlessDamaged({ damage, finding }, otherwise) {
+  const cause = damage ?? (finding && `The verification of its store has failed: ${finding}`);
+  return cause ? html`${badge("damaged", "bad")} ${format.printable(cause)}` : otherwise;
 }
 
 /** @returns {Page} */
 export function backupsPage() {
-  /** @type {Column} */
-  const state = { title: "State", kind: "text", cell: health };
+  /** @type {(cell: (row: Row) => View) => Column} */
+  const state = (cell) => ({ title: "State", kind: "text", cell });
   /** @type {Column} */
   const kind = { title: "Kind", cell: (row) => (row.is_continuous ? "continuous" : "snapshot") };
   const stores = backupPanel(
@@ -44,7 +55,7 @@ export function backupsPage() {
     "stores",
     [
       kind,
-      state,
+      state(storeState),
       timeColumn("Backed up to", "backed_up_at"),
       numberColumn("Allowed age", "age_max_s", format.seconds),
     ],
@@ -57,7 +68,7 @@ export function backupsPage() {
     "Restorable times",
     "periods",
     [
-      { title: "State", cell: (row) => badge(row.kind, row.kind === "gap" ? "bad" : "good") },
+      state((row) => (row.kind === "gap" ? badge("gap", "bad") : unlessDamaged(row, badge("covered", "good")))),
       timeColumn("From", "starts_at"),
       timeColumn("To", "ends_at"),
     ],
@@ -66,7 +77,12 @@ export function backupsPage() {
   const backups = backupPanel(
     "Backups",
     "list",
-    [numberColumn("Number", "number"), kind, state, timeColumn("Taken", "taken_at")],
+    [
+      numberColumn("Number", "number"),
+      kind,
+      state((row) => unlessDamaged(row, badge("healthy"))),
+      timeColumn("Taken", "taken_at"),
+    ],
     empty("The watched stores hold no backup."),
   );
   return { title: "Backups", section: "backups", body: [stores, periods, backups] };

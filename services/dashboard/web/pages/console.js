@@ -2,16 +2,15 @@
 
 import { sqlField } from "../console/field.js";
 import { resultPanel } from "../console/result.js";
-import { execute, load, parameters, session } from "../console/session.js";
+import { execute, keepDraft, load, parameters, session } from "../console/session.js";
 import { sidebar } from "../console/sidebar.js";
 import { moment, param } from "../route.js";
 import { drawNow, query } from "../store.js";
+import { single } from "../ui/actions.js";
 import { handover } from "../ui/panel.js";
 import { valueOf } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 
-/** The query of the address that was last loaded. */
-let loaded = "";
 /** @type {string | null} */
 let shownMoment = null;
 
@@ -34,14 +33,14 @@ function followAddress() {
   const [sql, database, schema] = [param("q"), param("database"), param("schema")];
   const wanted = JSON.stringify([sql, param("p"), database, schema]);
   const isHandedOver = handover.address === location.hash;
-  if (wanted !== loaded || isHandedOver) {
+  if (wanted !== session.address || isHandedOver) {
     if (sql !== null) load({ sql, params: addressParameters(), database, schema });
     else if (database !== null) load({ ...session, database, schema });
   }
   const last = session.lastSent;
   const isNewMoment =
     moment() !== shownMoment && last?.sql === session.sql && !last.write && !session.write;
-  [loaded, shownMoment, handover.address] = [wanted, moment(), ""];
+  [session.address, shownMoment, handover.address] = [wanted, moment(), ""];
   if (isHandedOver || isNewMoment) execute();
 }
 
@@ -50,10 +49,12 @@ function databaseMenu() {
   const databases = query("console/databases", [], { presentOnly: true, every: 10_000 }).rows ?? [];
   const isSelected = (/** @type {Row} */ row) =>
     session.database === null ? row.is_default : row.name === session.database;
+  const isMissing = databases.length > 0 && !databases.some(isSelected);
   return html`<select
     aria-label="Database"
     @change=${(/** @type {Event} */ event) => load({ ...session, database: valueOf(event), schema: null })}
   >
+    ${isMissing ? html`<option selected disabled>${session.database}</option>` : nothing}
     ${databases.map((row) => html`<option value=${row.name} .selected=${isSelected(row)}>${row.name}</option>`)}
   </select>`;
 }
@@ -83,7 +84,7 @@ function parameterFields() {
 /** @returns {View} */
 function editor() {
   const runByKey = (/** @type {KeyboardEvent} */ event) =>
-    event.key === "Enter" && (event.ctrlKey || event.metaKey) && execute();
+    event.key === "Enter" && !event.repeat && (event.ctrlKey || event.metaKey) && execute();
   const switchWrites = () => {
     session.write = !session.write;
     drawNow();
@@ -96,7 +97,7 @@ function editor() {
         class="primary"
         title="Ctrl+Enter"
         aria-busy=${session.running !== null}
-        @click=${() => execute()}
+        @click=${single(() => execute())}
       >
         Run
       </button>
@@ -121,7 +122,9 @@ function editor() {
 
 /** @returns {Page} */
 export function consolePage() {
+  keepDraft();
   followAddress();
+  keepDraft();
   const body = html`<div class="console">
     <div class="stack">${editor()}${resultPanel()}</div>
     ${sidebar()}

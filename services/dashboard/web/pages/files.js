@@ -1,27 +1,20 @@
 // The file system: users, directories, previews and space.
 
 import * as format from "../format.js";
-import { param } from "../route.js";
+import { changed, param } from "../route.js";
 import { query } from "../store.js";
 import { bars } from "../ui/chart.js";
 import { downloadButton } from "../ui/download.js";
-import { panel } from "../ui/panel.js";
+import { panel, plainPanel } from "../ui/panel.js";
 import { listPanel, numberColumn, textColumn, timeColumn } from "../ui/table.js";
-import { code, empty, facts, link } from "../ui/widgets.js";
+import { code, empty, facts, link, notPermitted } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 
 const FIRST_FILE = "echo hello | dbos fs put{} - /hello.txt";
 /** @type {QueryOptions} */
 const SCAN = { every: 10_000, pace: "scan" };
+const SHARED = "A share leaves out private files and directories.";
 const BINARY_BYTES_SHOWN = 4096;
-
-/**
- * @param {number} mode
- * @returns {string}
- */
-function permissions(mode) {
-  return [..."rwxrwxrwx"].map((letter, index) => (mode & (256 >> index) ? letter : "-")).join("");
-}
 
 /**
  * @param {Row} row
@@ -61,9 +54,10 @@ function users() {
  * @param {string} user
  * @param {string} path
  * @param {string} home
+ * @param {boolean} seesAll False if the tree is only shared with the role.
  * @returns {View[]}
  */
-function directory(user, path, home) {
+function directory(user, path, home, seesAll) {
   const entries = listPanel("Entries", {
     query: "files/list",
     key: ["name", ""],
@@ -81,10 +75,10 @@ function directory(user, path, home) {
         kind: "number",
         cell: (row) => (row.type === "directory" ? "–" : format.bytes(row.size)),
       },
-      { title: "Mode", cell: (row) => html`<code>${permissions(row.mode)}</code>` },
+      { title: "Mode", cell: (row) => html`<code>${format.permissions(row.mode)}</code>` },
       timeColumn("Modified", "modified_at"),
     ],
-    empty: empty(
+    empty: !seesAll ? empty(`No entry is shown. ${SHARED}`) : empty(
       "This directory is empty.",
       `echo hello | dbos fs put{} ${format.commandLine(JSON.stringify([`--user=${user}`, "-", `${path === "/" ? "" : path}/hello.txt`]))}`,
     ),
@@ -131,12 +125,33 @@ function attributes([file]) {
     ["Type", file.type],
     ["Size", format.bytes(file.size)],
     ["Stored", format.bytes(file.used_bytes)],
-    ["Mode", code(permissions(file.mode))],
+    ["Mode", code(format.permissions(file.mode))],
     ["Owner", file.owner === null ? null : `${file.owner}:${file.group_id}`],
     ["Links", file.links],
     ["Created", format.time(file.created_at)],
     ["Modified", format.time(file.modified_at)],
   ]);
+}
+
+/**
+ * Provenance records each read of a file's content, so the page reads it only on request, and once for
+ * each version.
+ * @param {Row} file
+ * @param {Param[]} key
+ * @param {string} path
+ * @returns {View}
+ */
+function contentPanel({ type, inode, size, modified_at: modified }, key, path) {
+  if (!["file", "symlink"].includes(type)) return nothing;
+  const title = type === "file" ? "Preview" : "Target of the link";
+  const download =
+    type === "file" ? downloadButton({ kind: "file", user: key[0], path }, String(key.at(-1))) : nothing;
+  if (!param("content")) {
+    const show = html`<a href=${changed({ content: "shown" })}>Show the content</a>`;
+    return plainPanel(title, html`<div class="padded buttons">${show}${download}</div>`);
+  }
+  const source = query("files/preview", key, { version: `${inode} ${size} ${modified}` });
+  return panel(title, source, preview, { empty: empty("This file is empty."), tools: download });
 }
 
 /**
@@ -148,25 +163,21 @@ function entry(user, names) {
   const owner = query("files/home", [user], { every: 10_000 });
   const home = owner.rows?.[0]?.home;
   if (home === undefined) return panel("User", owner, () => empty("There is no such user."));
-  if (names.length === 0) return directory(user, "/", home);
+  const rights = owner.rows?.[0].is_restricted ? query("files/rights", [user, home], { every: 10_000 }) : null;
+  if (rights && !rights.rows?.[0].may_read)
+    return panel("Files", rights, () => notPermitted("Their owner can share them with `dbos fs share`."));
+  const seesAll = rights?.rows?.[0].is_owner ?? true;
+  if (names.length === 0) return directory(user, "/", home, seesAll);
   const key = [user, `/${names.slice(0, -1).join("/")}`, home, names.at(-1)];
   const source = query("files/show", key);
   const type = source.rows?.[0]?.type;
-  if (type === "directory") return directory(user, `/${names.join("/")}`, home);
+  if (type === "directory") return directory(user, `/${names.join("/")}`, home, seesAll);
   return [
     panel("Attributes", source, attributes, {
-      empty: empty("There is no such file."),
+      empty: empty(seesAll ? "There is no such file." : `No such file is shown. ${SHARED}`),
       tools: link("Lineage", "provenance", { node: `file:${user}:/${names.join("/")}` }),
     }),
-    type
-      ? panel("Preview", query("files/preview", key), preview, {
-          empty: empty("This file is empty."),
-          tools: downloadButton(
-            { kind: "file", user, path: `/${names.join("/")}` },
-            names[names.length - 1],
-          ),
-        })
-      : nothing,
+    source.rows?.[0] ? contentPanel(source.rows[0], key, `/${names.join("/")}`) : nothing,
   ];
 }
 

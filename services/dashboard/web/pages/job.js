@@ -6,13 +6,33 @@ import { query } from "../store.js";
 import { actionButton } from "../ui/actions.js";
 import { graph } from "../ui/graph.js";
 import { matchingLinesPanel } from "../ui/log-search.js";
-import { logPanel } from "../ui/log.js";
-import { panel } from "../ui/panel.js";
+import { logPanel, notShared } from "../ui/log.js";
+import { panel, plainPanel } from "../ui/panel.js";
 import { listPanel, numberColumn, table, timeColumn } from "../ui/table.js";
-import { badge, code, elapsed, empty, facts, jobLink, link } from "../ui/widgets.js";
+import {
+  badge,
+  choiceFilter,
+  code,
+  elapsed,
+  empty,
+  facts,
+  jobLink,
+  link,
+  textFilter,
+} from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
-import { progress } from "./jobs.js";
+import { failedTasks, progress } from "./jobs.js";
+import { runningPanels } from "./task.js";
 import { jobUsagePanel } from "./usage.js";
+
+/** @type {[string, string][]} */
+const TASK_STATES = [
+  ["", "All tasks"],
+  ["failed", "Failed tasks"],
+  ["running", "Running tasks"],
+  ["succeeded", "Succeeded tasks"],
+  ["cancelled", "Cancelled tasks"],
+];
 
 /**
  * How an attempt ended, and the colour for that.
@@ -22,7 +42,7 @@ import { jobUsagePanel } from "./usage.js";
 export function outcome({ cause, exit_code: exitCode, signal }) {
   if (cause === null) return ["running", "busy"];
   if (cause === "exit") return [`exit ${exitCode}`, exitCode === 0 ? "good" : "bad"];
-  if (cause === "signal") return [`signal ${signal ?? ""}`, "bad"];
+  if (cause === "signal") return [`signal ${signal ?? ""}`.trim(), "bad"];
   return [
     cause,
     cause === "cancelled" ? "plain" : /^worker_|^returned$/.test(cause) ? "warn" : "bad",
@@ -41,13 +61,16 @@ function details([job]) {
   const needs = [
     ["Processors", job.cpus],
     ["Memory", job.memory ? format.bytes(job.memory) : null],
+    ["Resources", format.resources(job.resources)],
+    ["Worker labels", job.labels ? format.printable(job.labels) : null],
     ["Time limit", format.seconds(job.time_limit_s)],
     ["Directory", code(job.cwd)],
   ];
   return html`${facts([
-    ["State", badge(job.state)],
+    ["State of the task", job.task_state ? badge(job.task_state) : null],
+    [param("task") === null ? "State" : "State of the job", badge(job.state)],
     ["Tasks succeeded", progress(job)],
-    ["Tasks failed", job.failed || null],
+    ["Tasks failed", job.failed ? failedTasks(param("id"), job.failed) : null],
     ["Kind", job.kind],
     ["User", link(job.user_name, "jobs", { pool: pool(), user: job.user_name })],
     ["Priority", job.priority || null],
@@ -56,7 +79,7 @@ function details([job]) {
     ["Runs after", after.length > 0 ? after : null],
     ["Schedule", link(job.cron, "schedule", { pool: pool(), name: job.cron })],
     ...(job.kind === "graph" ? [] : needs),
-  ])}${job.kind === "graph" ? nothing : html`<pre class="command">${format.printable(format.commandLine(job.command))}</pre>`}`;
+  ])}${job.kind === "graph" || !job.is_readable ? nothing : html`<pre class="command">${format.printable(format.commandLine(job.command))}</pre>`}`;
 }
 
 /**
@@ -89,12 +112,15 @@ function whyPanel(id) {
 function attemptsPanel(id, task) {
   return listPanel("Attempts", {
     query: "jobs/attempts",
-    params: (offset) => [pool(), id, task ?? 0, task ?? NEWEST, offset],
+    params: (offset) => [pool(), id, task ?? 0, task ?? NEWEST, offset, param("state")],
+    isSearchable: false,
+    options: { pace: param("state") ? "scan" : "bounded" },
+    tools: [textFilter("task", "Task index"), choiceFilter("state", "State", TASK_STATES)],
     columns: [
       {
         title: "Task",
         cell: (row) =>
-          html`<a href=${changed({ task: row.task_index })}
+          html`<a href=${changed({ task: row.task_index, state: null })}
             >${format.printable(row.task_name ?? `task ${row.task_index}`)}</a
           >`,
       },
@@ -115,7 +141,7 @@ function attemptsPanel(id, task) {
       numberColumn("Peak memory", "peak_memory", format.bytes),
       { title: "Detail", kind: "text", cell: (row) => format.printable(row.detail ?? "") },
     ],
-    empty: empty("No attempt has started."),
+    empty: empty(param("state") ? "No task has this state." : "No attempt has started."),
   });
 }
 
@@ -125,8 +151,9 @@ function attemptsPanel(id, task) {
  */
 function button(job) {
   const target = { pool: Number(pool()), job: Number(param("id")) };
-  if (job.kind === "service" || job.state === "succeeded") return nothing;
-  if (job.finished_at) return actionButton("Retry job", { action: "retry_job", ...target });
+  if (job.kind === "service" || job.state === "succeeded" || !job.is_readable) return nothing;
+  if (job.finished_at)
+    return actionButton("Retry job", { action: "retry_job", ...target, finished: job.finished_at });
   return actionButton(
     "Cancel job",
     { action: "cancel_job", ...target },
@@ -137,7 +164,7 @@ function button(job) {
 /** @returns {Page} */
 export function jobPage() {
   const [id, task] = [param("id"), param("task")];
-  const source = query("jobs/show", [pool(), id], { every: 1000 });
+  const source = query("jobs/show", [pool(), id, task], { every: 1000 });
   const job = source.rows?.[0];
   const body = [
     panel("Details", source, details, {
@@ -145,15 +172,18 @@ export function jobPage() {
     }),
   ];
   const tasks = job?.kind === "graph" ? query("jobs/graph", [pool(), id], { every: 1000 }) : null;
-  if (job) {
+  if (job && !job.is_readable) body.push(plainPanel("Output and attempts", notShared()));
+  else if (job) {
     const waiting =
       job.tasks - job.running - job.succeeded - job.failed - job.cancelled - job.aborted;
     body.push(
+      param("state") ? attemptsPanel(id, task) : nothing,
       tasks ? panel("Graph", tasks, graph) : nothing,
       waiting > 0 ? whyPanel(id) : nothing,
       matchingLinesPanel(id, task),
       logPanel(id, task, job.tasks > 1 && task === null, tasks?.rows),
-      attemptsPanel(id, task),
+      job.running > 0 && (task === null || job.task_state === "running") ? runningPanels(id, task) : nothing,
+      param("state") ? nothing : attemptsPanel(id, task),
       job.started_at ? jobUsagePanel(job, task) : nothing,
     );
   }

@@ -1,7 +1,7 @@
 // The list of jobs, and the queue.
 
 import * as format from "../format.js";
-import { NEWEST, param, pool } from "../route.js";
+import { NEWEST, href, param, pool } from "../route.js";
 import { query } from "../store.js";
 import { matchingJobsPanel, searchField } from "../ui/log-search.js";
 import { panel } from "../ui/panel.js";
@@ -17,6 +17,7 @@ import {
   link,
   meter,
   textFilter,
+  valueOf,
 } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { throughputPanel } from "./usage.js";
@@ -29,6 +30,8 @@ const HOLDS = {
   time: "its start time",
   throttle: "its job's throttle",
   unfit: "a worker that fits",
+  user: "dbos job release",
+  restore: "dbos backup release",
 };
 
 /**
@@ -47,6 +50,24 @@ export function progress({ tasks, succeeded, failed, running }) {
     )}${format.count(succeeded)}
     of ${format.count(tasks)}</span
   >`;
+}
+
+/**
+ * A link to the failed tasks of a job.
+ * @param {Param} id
+ * @param {number} count
+ * @returns {View}
+ */
+export function failedTasks(id, count) {
+  const address = href("job", { pool: pool(), id, state: "failed" });
+  return html`<a href=${address}>${badge(`${format.count(count)} failed`, "bad")}</a>`;
+}
+
+/** @returns {View} */
+function jobField() {
+  const open = (/** @type {Event} */ event) =>
+    valueOf(event) && location.assign(href("job", { pool: pool(), id: valueOf(event).trim() }));
+  return html`<input type="search" aria-label="Go to job id" placeholder="Go to job id" @change=${open} />`;
 }
 
 /**
@@ -87,9 +108,11 @@ function jobList() {
   return listPanel("Jobs", {
     query: hasIndex ? "jobs/by_state" : isFiltered ? "jobs/search" : "jobs/list",
     key: ["job_id", NEWEST],
+    isSearchable: false,
     options: { pace: isFiltered ? "scan" : "bounded" },
     params: (before) => [pool(), before, ...(isFiltered ? filters : [])],
     tools: [
+      jobField(),
       textFilter("name", "Name"),
       textFilter("user", "User"),
       choiceFilter("state", "State", choices("All states", STATES)),
@@ -98,7 +121,10 @@ function jobList() {
       { title: "Id", kind: "number", cell: (job) => jobLink(job.job_id) },
       { title: "Name", kind: "text", cell: (job) => jobLink(job.job_id, job.name) },
       { title: "State", cell: (job) => badge(job.state) },
-      { title: "Tasks succeeded", cell: progress },
+      {
+        title: "Tasks succeeded",
+        cell: (job) => html`${progress(job)} ${job.failed && job.tasks > 1 ? failedTasks(job.job_id, job.failed) : nothing}`,
+      },
       textColumn("Kind", "kind"),
       {
         title: "User",
@@ -126,6 +152,7 @@ export function jobsPage() {
       textColumn("User", "user_name"),
       numberColumn("Tasks", "tasks"),
       numberColumn("Processors each", "cpus"),
+      { title: "Resources each", cell: (row) => format.resources(row.resources) ?? "–" },
       numberColumn("Priority", "priority"),
       { title: "Waits for", cell: (row) => HOLDS[row.hold] ?? row.hold },
       timeColumn("Queued", "queued_at"),

@@ -1,8 +1,8 @@
 // Logging in to a secure cluster with a role's password, and logging out.
 
-import { request, switchUser } from "../api.js";
+import { logOut, request, switchUser, token } from "../api.js";
 import { printable } from "../format.js";
-import { redraw, server } from "../store.js";
+import { identity, redraw, server } from "../store.js";
 import { failure } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 
@@ -48,13 +48,14 @@ export function loginView() {
   </section>`;
 }
 
-/** @returns {View} */
-export function logoutButton() {
-  if (server.role === null) return nothing;
-  const logOut = async () => {
-    await request("logout", {});
-    sessionStorage.clear();
-    switchUser("");
-  };
-  return html`<button class="quiet" @click=${logOut}>Log out ${printable(server.role)}</button>`;
+/**
+ * For the header: whose rights the page has.
+ * @returns {View}
+ */
+export function account() {
+  const role = server.role ?? identity().rows?.[0].role;
+  return html`<div class="account" role="group" aria-label="Account">
+    ${role ? html`<strong title="The pages have the rights of this role.">${printable(role)}</strong>` : nothing}
+    ${token() ? html`<button class="quiet" @click=${logOut}>Log out</button>` : nothing}
+  </div>`;
 }

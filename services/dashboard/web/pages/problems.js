@@ -3,6 +3,7 @@
 import { printable } from "../format.js";
 import { href } from "../route.js";
 import { query, server } from "../store.js";
+import { INSUFFICIENT_PRIVILEGE, NOT_INSTALLED } from "../ui/panel.js";
 import { listPanel, timeColumn } from "../ui/table.js";
 import { badge, code, nodeLink, withCode } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
@@ -28,7 +29,9 @@ function explanation({ subject, node_id: node, cause, fix }) {
  * @returns {View}
  */
 export function problemCount() {
-  const { rows } = query("cluster/problem_count", [], { presentOnly: true, every: 5000 });
+  const { rows, error } = query("cluster/problem_count", [], { presentOnly: true, every: 5000 });
+  if (error && ![INSUFFICIENT_PRIVILEGE, ...NOT_INSTALLED].includes(error.code ?? ""))
+    return html`<span class="badge bad" title=${error.message}>problems unknown</span>`;
   const count = Number(rows?.[0].problems ?? 0);
   if (count === 0) return nothing;
   const text = count === 1 ? "1 problem" : `${count} problems`;
@@ -47,7 +50,7 @@ export function problemsPanel() {
     columns: [
       { title: "Problem", cell: (row) => badge(row.kind, "bad") },
       { title: "Cause and fix", kind: "text", cell: explanation },
-      timeColumn("Since", "since"),
+      timeColumn("Noticed by this node", "since"),
     ],
     empty: html`<p class="padded">${badge("healthy")} Nothing needs attention.</p>`,
   });

@@ -2,7 +2,7 @@
 
 import * as format from "../format.js";
 import { param } from "../route.js";
-import { query } from "../store.js";
+import { identity, query } from "../store.js";
 import { lineage, parts, shortName } from "../ui/lineage.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, textColumn } from "../ui/table.js";
@@ -68,12 +68,17 @@ function tablesPanel() {
  * @returns {View}
  */
 function ownPage(node) {
-  const [, user, path] = /^file:(.*?):(\/.*)$/s.exec(node) ?? [];
-  if (path) return link("Open the file", "files", { user, path });
-  const [, pool, id] = /^job:(-?\d+)\/(\d+)$/.exec(node) ?? [];
+  const [, user, path] = /^(?:file:(.*?):)?(\/.*)$/s.exec(node) ?? [];
+  if (path) return link("Open the file", "files", { user: user ?? identity().rows?.[0].role, path });
+  const [, pool, id] = /^job:(?:(-?\d+)\/)?(\d+)$/.exec(node) ?? [];
   if (id) return link("Open the job", "job", { pool, id });
-  const [, name] = /^message:(.*)\/[^/]*$/s.exec(node) ?? [];
-  return name ? link("Open the queue", "queue", { name }) : nothing;
+  const [, workflow] = /^workflow:(.+)$/s.exec(node) ?? [];
+  if (workflow) return link("Find the workflow", "workflows", { "find.workflows-list": workflow });
+  const [, name] = /^message:(.*)\/[^/]*$/s.exec(node) ?? /^queue:(.+)$/s.exec(node) ?? [];
+  if (!name || name.startsWith("mailbox:")) return nothing;
+  return name.startsWith("topic:")
+    ? link("Open the topic", "topic", { name: parts(name)[1] })
+    : link("Open the queue", "queue", { name });
 }
 
 /**

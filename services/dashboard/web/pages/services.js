@@ -19,6 +19,28 @@ const COMMAND = {
   cell: (row) => code(format.commandLine(row.command)),
 };
 
+const REPLICAS_MAX = 1000;
+/** The warnings of `dbos service list`, by column. */
+const WARNINGS = {
+  scale_error: "Its scaling expression fails:",
+  placement_error: "Its placement condition fails:",
+  reverted_from: "It has reverted the failed version",
+};
+
+/**
+ * @param {Row} service
+ * @returns {View}
+ */
+function serviceState(service) {
+  const { state, healthy, scale_error: scaling, placement_error: placement } = service;
+  const warnings = Object.entries(WARNINGS)
+    .filter(([name]) => service[name] !== null)
+    .map(([name, text]) => html`<p>${text} ${code(String(service[name]))}</p>`);
+  if ((scaling ?? placement) !== null)
+    return [badge("error"), state === "healthy" ? nothing : badge(state), warnings];
+  return [state === "degraded" && healthy === 0 ? badge(state, "bad") : badge(state), warnings];
+}
+
 /**
  * @param {string | null} only
  * @returns {View}
@@ -26,16 +48,14 @@ const COMMAND = {
 function servicesPanel(only) {
   return listPanel(only === null ? "Services" : "State", {
     query: "services/list",
-    params: (offset) => [pool(), only, offset],
+    params: (offset) => [pool(), only, offset, ...(only === null ? [] : [null])],
+    isSearchable: only === null,
     columns: [
       {
         title: "Service",
         cell: (row) => link(row.name, "service", { pool: pool(), name: row.name }),
       },
-      {
-        title: "State",
-        cell: (row) => badge(row.state === "degraded" && row.healthy === 0 ? "down" : row.state),
-      },
+      { title: "State", cell: serviceState },
       {
         title: "Healthy replicas",
         cell: (row) =>
@@ -60,7 +80,8 @@ function servicesPanel(only) {
 function schedulesPanel(only) {
   return listPanel(only === null ? "Cron schedules" : "State", {
     query: "services/cron",
-    params: (offset) => [pool(), only, offset],
+    params: (offset) => [pool(), only, offset, ...(only === null ? [] : [null])],
+    isSearchable: only === null,
     columns: [
       {
         title: "Schedule",
@@ -98,20 +119,25 @@ let typed = { address: "", value: "" };
  * @returns {View}
  */
 function scaleControl(service) {
-  const current = query("services/list", [pool(), service, 0]).rows?.[0]?.replicas;
-  if (current === undefined) return nothing;
-  const value = typed.address === location.hash ? typed.value : String(current);
+  const row = query("services/list", [pool(), service, 0, null]).rows?.[0];
+  if (!row || row.state === "removing") return nothing;
+  const { replicas: from, version } = row;
+  const value = typed.address === location.hash ? typed.value : String(from);
   const edit = (/** @type {Event} */ event) => {
     typed = { address: location.hash, value: valueOf(event) };
     drawNow();
   };
-  const action = { action: "scale_service", pool: Number(pool()), service, replicas: Number(value) };
+  const action = { action: "scale_service", pool: Number(pool()), service, version, from, to: Number(value) };
   const question = `Scale ${format.printable(service)} to ${value}? This ends any automatic scaling.`;
   const done = () => (typed.address = "");
-  return html`<label>
-      Replicas <input type="number" min="0" max="1000" .value=${value} @input=${edit} />
+  const isValid = /^\d+$/.test(value) && Number(value) <= REPLICAS_MAX;
+  const refusal = html`<button disabled>Scale</button>${badge(`enter 0 to ${REPLICAS_MAX}`, "warn")}`;
+  return html`<form class="buttons" novalidate @submit=${(/** @type {Event} */ event) => event.preventDefault()}>
+    <label>
+      Replicas <input type="number" min="0" max=${REPLICAS_MAX} .value=${value} @input=${edit} />
     </label>
-    ${/^\d+$/.test(value) ? actionButton("Scale", action, { question, done }) : html`<button disabled>Scale</button>`}`;
+    ${isValid ? actionButton("Scale", action, { question, done }) : refusal}
+  </form>`;
 }
 
 /**
@@ -133,7 +159,7 @@ function exitPanels(name) {
     ],
     empty: empty("No replica has exited."),
   });
-  const job = query("services/exits", [pool(), name, 0]).rows?.[0]?.job_id;
+  const job = query("services/exits", [pool(), name, 0, null]).rows?.[0]?.job_id;
   return [exits, job ? [logPanel(job, null, true), matchingLinesPanel(job, null)] : nothing];
 }
 
@@ -191,7 +217,7 @@ export function servicePage() {
  */
 export function schedulePage() {
   const name = param("name") ?? "";
-  const job = query("services/cron", [pool(), name, 0]).rows?.[0]?.last_job_id;
+  const job = query("services/cron", [pool(), name, 0, null]).rows?.[0]?.last_job_id;
   return {
     title: name,
     section: "services",

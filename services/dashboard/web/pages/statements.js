@@ -50,12 +50,13 @@ function cancelButton({ pid, started }) {
  * @param {string} label
  * @param {number} pid
  * @param {string | null} connected
+ * @param {string | null} transaction When its transaction began.
  * @returns {View}
  */
-function endButton(label, pid, connected) {
+function endButton(label, pid, connected, transaction) {
   if (connected === null) return nothing;
   const question = `End connection ${pid}, and roll back its transaction?`;
-  const action = { action: "end_connection", pid, connected };
+  const action = { action: "end_connection", pid, connected, transaction };
   return actionButton(label, action, { question, danger: true });
 }
 
@@ -75,7 +76,7 @@ function waitsPanel() {
       {
         title: "Actions",
         cell: (row) =>
-          html`${cancelButton(row)} ${endButton("End blocker", row.blocker, row.blocker_connected)}`,
+          html`${cancelButton(row)} ${endButton("End blocker", row.blocker, row.blocker_connected, row.blocker_transaction)}`,
       },
     ],
     empty: empty("No statement waits for a lock."),
@@ -97,7 +98,7 @@ function runningPanel() {
       {
         title: "Actions",
         cell: (row) =>
-          row.state === "active" ? cancelButton(row) : endButton("End", row.pid, row.connected),
+          row.state === "active" ? cancelButton(row) : endButton("End", row.pid, row.connected, row.transaction),
       },
     ],
     empty: empty("No statement is running."),
@@ -113,6 +114,7 @@ export function statementsPage() {
   };
   const fingerprints = listPanel("Fingerprints", {
     query: "statements/list",
+    isSearchable: false,
     params: (offset) => [param("text"), param("order"), offset],
     options: { ...PRESENT, every: 5000 },
     tools: [textFilter("text", "Text"), choiceFilter("order", "Order", ORDERS)],

@@ -34,9 +34,12 @@ const LEGEND = [
  * @param {Row} row
  * @returns {View}
  */
-function drainButton({ worker_id: worker, state }) {
+function drainButton({ worker_id: worker, state, drain_reason: reason }) {
   const key = { pool: Number(pool()), worker };
-  if (state === "draining") return actionButton("Resume", { action: "resume_worker", ...key });
+  if (state === "draining" && reason === null) return "It is stopping.";
+  if (state === "draining")
+    return html`${actionButton("Resume", { action: "resume_worker", ...key, reason })}
+      <p class="muted">${format.printable(reason)}</p>`;
   if (state !== "ready") return nothing;
   const question = `Give worker ${worker} no more tasks, and move its services' replicas?`;
   return actionButton("Drain", { action: "drain_worker", ...key }, { question });
@@ -68,9 +71,7 @@ function timelinePanel(only) {
   const body = (/** @type {Row[]} */ attempts) => {
     /** @type {Map<number, {label: View, spans: ReturnType<typeof span>[]}>} */
     const tracks = new Map();
-    for (const attempt of attempts.filter(
-      (row) => only === null || String(row.worker_id) === only,
-    )) {
+    for (const attempt of attempts) {
       const id = attempt.worker_id;
       const track = tracks.get(id) ?? {
         label: link(`${attempt.worker_name ?? "worker"} #${id}`, "worker", { pool: pool(), id }),
@@ -91,10 +92,10 @@ function timelinePanel(only) {
     return html`${timeline([...tracks.values()], from, shownTime())}
       <p class="note">
         ${LEGEND.map(([text, tone]) => html`${badge(text, tone)} `)}
-        ${isCut ? "The period is shortened to the pool's last 1,000 attempts." : nothing}
+        ${isCut ? "The period is shortened to the last 1,000 attempts." : nothing}
       </p>`;
   };
-  return panel("Timeline", query("workers/timeline", [pool(), period]), body, {
+  return panel("Timeline", query("workers/timeline", [pool(), period, only]), body, {
     tools: choiceFilter("period", "Period", PERIODS),
   });
 }
@@ -109,9 +110,17 @@ function workersPanel(only) {
     html`<span class="progress"
       >${meter([[used, "busy"]], total)}${show(used)} of ${show(total)}</span
     >`;
+  const resources = (/** @type {Row} */ row) => {
+    const free = JSON.parse(row.free_resources ?? "{}");
+    const offered = Object.entries(JSON.parse(row.resources ?? "{}"));
+    const line = (/** @type {[string, number]} */ [name, total]) =>
+      html`<p>${usage(total - (free[name] ?? 0), total, format.count)} ${format.printable(name)}</p>`;
+    return offered.length > 0 ? offered.map(line) : "–";
+  };
   return listPanel(only === null ? "Workers" : "State", {
     query: "workers/list",
-    params: (offset) => [pool(), only, offset],
+    params: (offset) => [pool(), only, offset, ...(only === null ? [] : [null])],
+    isSearchable: only === null,
     columns: [
       {
         title: "Worker",
@@ -125,6 +134,7 @@ function workersPanel(only) {
         title: "Memory reserved",
         cell: (row) => usage(row.reserved_memory, row.memory, format.bytes),
       },
+      { title: "Other resources", cell: resources },
       textColumn("Host", "host"),
       textColumn("Labels", "labels"),
       timeColumn("Last seen", "last_seen"),
@@ -149,7 +159,7 @@ export function workersPage() {
 /** @returns {Page} */
 export function workerPage() {
   const id = param("id");
-  const worker = query("workers/list", [pool(), id, 0]).rows?.[0];
+  const worker = query("workers/list", [pool(), id, 0, null]).rows?.[0];
   const trail = [link("Workers", "workers", { pool: pool() })];
   return {
     title: `Worker ${id}`,

@@ -50,7 +50,7 @@ function workflowLink(id, scope) {
  * @returns {View}
  */
 function statusBadge(status) {
-  return status === "PENDING" ? badge(status, "busy") : badge(status ?? "unknown");
+  return status === "PENDING" ? badge("running") : badge(status ?? "unknown");
 }
 
 /**
@@ -58,13 +58,15 @@ function statusBadge(status) {
  * @returns {View}
  */
 function workflowList(scope) {
+  const statuses = choices("All statuses", STATUSES);
+  statuses[STATUSES.indexOf("PENDING") + 1][1] = "running";
   return listPanel("Workflows", {
     query: "workflows/list",
     params: (offset) => [param("status"), param("name"), offset],
     options: { ...scope, pace: "scan" },
     tools: [
       textFilter("name", "Exact name"),
-      choiceFilter("status", "Status", choices("All statuses", STATUSES)),
+      choiceFilter("status", "Status", statuses),
     ],
     columns: [
       { title: "Id", cell: (row) => workflowLink(row.id, scope) },
@@ -158,7 +160,7 @@ ${format.printable(shown)}</pre>`;
 function forkButton(scope, id, step, label) {
   return actionButton(
     label,
-    { action: "fork_workflow", ...scope, id, step },
+    { action: "workflow", change: "fork", ...scope, id, step },
     {
       question:
         step === 0
@@ -201,20 +203,20 @@ export function workflowPage() {
     empty: empty("No step is recorded."),
   });
   const status = source.rows?.[0]?.status;
-  const canResume = status && !["SUCCESS", "ERROR"].includes(status);
+  const isUnfinished = status && !["SUCCESS", "ERROR"].includes(status);
   const actions = [
-    canResume
+    isUnfinished && status !== "PENDING"
       ? actionButton(
           "Resume",
-          { action: "resume_workflow", ...scope, id },
+          { action: "workflow", change: "resume", ...scope, id, status },
           { question: "Enqueue this workflow again? It continues after its last recorded step." },
         )
       : nothing,
     status ? forkButton(scope, id, 0, "Fork") : nothing,
-    canResume && status !== "CANCELLED"
+    isUnfinished && status !== "CANCELLED"
       ? actionButton(
           "Cancel workflow",
-          { action: "cancel_workflow", ...scope, id },
+          { action: "workflow", change: "cancel", ...scope, id },
           { danger: true, question: "Cancel this workflow at its next step?" },
         )
       : nothing,

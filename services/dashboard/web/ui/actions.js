@@ -19,8 +19,25 @@ let pending = null;
 let outcome = null;
 
 /**
+ * Makes a click handler ignore the later clicks of a double click.
+ * @param {() => unknown} handler
+ * @returns {(event: MouseEvent) => void}
+ */
+export function single(handler) {
+  return (event) => void (event.detail > 1 || handler());
+}
+
+/** @returns {void} */
+function closeDialog() {
+  document.querySelector("dialog")?.close();
+  pending = null;
+}
+addEventListener("hashchange", closeDialog);
+
+/**
  * @param {string} label
- * @param {object} action The request's body.
+ * @param {object} action The request's body. It names the state that the page shows, and an open
+ *   dialog keeps that.
  * @param {{question?: string, danger?: boolean, done?: (reply: Row) => void}} options
  * @returns {View}
  */
@@ -52,7 +69,7 @@ export function actionButton(label, action, { question, danger, done } = {}) {
     title=${reason || nothing}
     ?disabled=${reason !== ""}
     aria-busy=${running.has(key)}
-    @click=${click}
+    @click=${single(click)}
   >
     ${label}
   </button>`;
@@ -71,10 +88,10 @@ export function report(reply) {
 
 /** @returns {View} */
 export function overlays() {
-  const close = () => document.querySelector("dialog")?.close();
   const confirm = () => {
-    close();
-    pending?.proceed();
+    const confirmed = pending;
+    closeDialog();
+    confirmed?.proceed();
   };
   const message = outcome?.error
     ? failure(outcome.error)
@@ -82,8 +99,8 @@ export function overlays() {
   return html`<dialog aria-labelledby="question">
       <p id="question">${pending?.question}</p>
       <div class="buttons">
-        <button @click=${close}>Back</button>
-        <button class="primary" @click=${confirm}>${pending?.label}</button>
+        <button @click=${single(closeDialog)}>Back</button>
+        <button class="primary" @click=${single(confirm)}>${pending?.label}</button>
       </div>
     </dialog>
     <div role="status">

@@ -77,15 +77,18 @@ class Chart extends HTMLElement {
       ticks: { show: false },
     };
     const showX = (/** @type {number} */ x) =>
-      spec.isTime ? format.time(x * 1000) : format.rounded(x);
+      spec.isTime ? format.time(x * 1000) : format.exact(x);
     /** @type {(show: (value: number) => string) => (plot: uPlot, value: number | null) => string} */
     const legend = (show) => (_, value) => (value === null ? "" : show(value));
     /** @type {(show: (value: number) => string) => (plot: uPlot, values: number[]) => string[]} */
     const ticks = (show) => (_, values) => values.map(show);
     /** @type {(plot: uPlot, low: number, high: number) => number[]} */
     const range = (_, low, high) => [Math.min(0, low), high > 0 ? high * 1.1 : 1];
-    // A tick on another day shows neither the year nor the seconds.
-    const tickX = (/** @type {number} */ x) => showX(x).replace(/^\d{4}-(.*):00$/, "$1");
+    const tickX = (/** @type {number} */ x) => {
+      const all = this.#spec?.x ?? [];
+      if (spec.isTime) return format.timeTick(x * 1000, (all[all.length - 1] - all[0]) * 1000);
+      return Number.isInteger(x) || !all.every(Number.isInteger) ? showX(x) : "";
+    };
     const series = spec.series.map(({ label }, index) => {
       const stroke = colour(FAILURES.includes(label) ? "--bad" : `--series-${index % COLOURS}`);
       return {
@@ -93,7 +96,7 @@ class Chart extends HTMLElement {
         stroke,
         width: index === 0 ? 2.2 : 1.2,
         fill: index === 0 ? `${stroke}1f` : undefined,
-        value: legend(spec.format),
+        value: legend(spec.legend ?? spec.format),
         points: { show: true, size: 5, fill: stroke, filter: () => this.#isolated(index) },
       };
     });

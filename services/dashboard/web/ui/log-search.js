@@ -43,6 +43,7 @@ export function matchingJobsPanel() {
   if (!grep) return nothing;
   return listPanel("Jobs with matching output", {
     query: "jobs/log_search",
+    isSearchable: false,
     key: ["job_id", NEWEST],
     options: { pace: "scan" },
     params: (before) => [pool(), before, grep],

@@ -2,14 +2,14 @@
 
 import * as format from "../format.js";
 import { NEWEST, pool } from "../route.js";
-import { query, redraw } from "../store.js";
+import { query } from "../store.js";
 import { Terminal } from "../terminal.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { downloadButton } from "./download.js";
 import { searchField } from "./log-search.js";
-import { panel } from "./panel.js";
-import { pager, trailOf } from "./table.js";
-import { empty } from "./widgets.js";
+import { panel, plainPanel } from "./panel.js";
+import { keyedPosition, pager } from "./table.js";
+import { empty, notPermitted } from "./widgets.js";
 
 class Follower extends HTMLElement {
   #isAtEnd = true;
@@ -59,6 +59,11 @@ function lines(chunks, withLabels, tasks) {
   });
 }
 
+/** @returns {View} */
+export function notShared() {
+  return notPermitted("The job belongs to another role, which can share it with `dbos job share`.");
+}
+
 /**
  * @param {Param} job
  * @param {Param} task Null for all tasks.
@@ -67,27 +72,23 @@ function lines(chunks, withLabels, tasks) {
  * @returns {View}
  */
 export function logPanel(job, task, withLabels, tasks = []) {
-  const trail = trailOf("jobs/log");
-  const params = [pool(), job, trail.at(-1) ?? NEWEST];
+  if (query("jobs/show", [pool(), job, task], { every: 1000 }).rows?.[0]?.is_readable === false)
+    return plainPanel("Output", notShared());
+  const position = keyedPosition("jobs/log", ["position", NEWEST]);
+  const isLatest = position.number === 1;
+  const params = [pool(), job, position.cursor];
   const options = { every: 1000 };
   const source =
     task === null
       ? query("jobs/log", params, options)
       : query("jobs/task_log", [...params, task], options);
   const body = (/** @type {Row[]} */ chunks) => {
-    const earlier = () => {
-      trail.push(chunks[0].position);
-      redraw();
-    };
-    const later = () => {
-      trail.pop();
-      redraw();
-    };
+    const earlier = () => position.forward(chunks[0]);
     const hasEarlier = chunks.length > 0 && !chunks[0].is_first;
     return html`<dbos-follower class="log" role="log" tabindex="0" .end=${chunks.at(-1)?.position}
         >${lines(chunks, withLabels, tasks)}</dbos-follower
       >
-      ${pager(trail.length > 0 ? "Earlier output" : "Latest output", hasEarlier ? earlier : null, trail.length > 0 ? later : null)}`;
+      ${pager(isLatest ? "Latest output" : "Earlier output", hasEarlier ? earlier : null, isLatest ? null : position.back)}`;
   };
   const output = {
     kind: "output",
@@ -97,6 +98,6 @@ export function logPanel(job, task, withLabels, tasks = []) {
   };
   return panel("Output", source, body, {
     tools: [searchField(), downloadButton(output, `job-${job}.log`)],
-    empty: trail.length > 0 ? undefined : empty("No output."),
+    empty: isLatest ? empty("No output.") : undefined,
   });
 }

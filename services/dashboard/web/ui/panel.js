@@ -4,13 +4,13 @@ import * as format from "../format.js";
 import { href, moment } from "../route.js";
 import { run } from "../store.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
-import { empty, failure } from "./widgets.js";
+import { badge, empty, failure, notPermitted } from "./widgets.js";
 
 /** A panel says how often it updates if the interval is longer than this. */
 const SLOW_MS = 10_000;
 /** The SQLSTATEs of a missing table, schema and function. */
-const NOT_INSTALLED = ["42P01", "3F000", "42883"];
-const INSUFFICIENT_PRIVILEGE = "42501";
+export const NOT_INSTALLED = ["42P01", "3F000", "42883"];
+export const INSUFFICIENT_PRIVILEGE = "42501";
 /** The queries that need `pg_monitor`. */
 const MONITORED = [
   "activity/hot_keys",
@@ -52,7 +52,7 @@ export function panel(title, source, body, options = {}) {
       <div class="tools">${options.tools}</div>
     </header>
     <div class="content">${content(source, body, options)}</div>
-    ${source.more ? html`<p class="note">The result is too large, and only its start is shown.</p>` : nothing}
+    ${source.more ? html`<p class="note">${badge("cut short", "warn")} The result is too large, and only its start is shown.</p>` : nothing}
     ${footer({ ...source, ...options.statement })}
   </section>`;
 }
@@ -63,11 +63,9 @@ export function panel(title, source, body, options = {}) {
  * @param {PanelOptions} options
  * @returns {View}
  */
-function content({ rows, error, name }, body, options) {
-  if (error?.code === INSUFFICIENT_PRIVILEGE && MONITORED.includes(name))
-    return empty("Only members of the role pg_monitor see this. An administrator can grant it.");
-  if (error?.code === INSUFFICIENT_PRIVILEGE && name.startsWith("backups/"))
-    return empty("Only a superuser sees the backups.");
+function content({ rows, error, isUnreachable, name }, body, options) {
+  if (error?.code === INSUFFICIENT_PRIVILEGE) return notPermitted(refusal(name, error));
+  if (error && isUnreachable) return failure({ ...error, message: `Unreachable: ${error.message}` });
   if (options.uninstalled && NOT_INSTALLED.includes(error?.code ?? "")) return options.uninstalled;
   if (
     error &&
@@ -84,6 +82,31 @@ function content({ rows, error, name }, body, options) {
   } catch (cause) {
     return failure({ message: `cannot show this result: ${cause}` });
   }
+}
+
+/**
+ * @param {string} name
+ * @param {Failure} error
+ * @returns {string}
+ */
+function refusal(name, { message, hint }) {
+  if (MONITORED.includes(name))
+    return "Only members of the role pg_monitor see this. An administrator can grant it.";
+  if (name.startsWith("backups/")) return "Only a superuser sees the backups.";
+  return hint ? `${message}; ${hint}` : message;
+}
+
+/**
+ * A panel without a query.
+ * @param {string} title
+ * @param {View} body
+ * @returns {View}
+ */
+export function plainPanel(title, body) {
+  return html`<section class="panel" aria-label=${title}>
+    <header><h2>${title}</h2></header>
+    ${body}
+  </section>`;
 }
 
 /**

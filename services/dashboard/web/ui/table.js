@@ -1,21 +1,14 @@
 // Tables, and panels that show a query one page at a time.
 
 import * as format from "../format.js";
-import { changed } from "../route.js";
-import { query, redraw } from "../store.js";
+import { change, param } from "../route.js";
+import { query } from "../store.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { panel } from "./panel.js";
-import { empty } from "./widgets.js";
+import { empty, textFilter } from "./widgets.js";
 
 /** The paged queries return one row more than this if another page follows. */
 const PAGE_ROWS = 50;
-
-/**
- * The cursors of the pages that the user has passed, by query.
- * @type {Map<string, Param[]>}
- */
-const trails = new Map();
-let trailsAddress = "";
 
 /**
  * @param {string} title
@@ -99,6 +92,8 @@ export function pager(label, back, forward) {
  * @property {[string, Param]} [key] The column that orders the rows, and the first cursor.
  *   Without it, the cursor is the number of rows to skip.
  * @property {QueryOptions} [options]
+ * @property {boolean} [isSearchable] Unless this is false, the list has a search field, whose text is
+ *   the query's last parameter.
  */
 
 /**
@@ -107,36 +102,66 @@ export function pager(label, back, forward) {
  * @returns {View}
  */
 export function listPanel(title, list) {
-  const trail = trailOf(list.query);
-  const cursor = trail.at(-1) ?? list.key?.[1] ?? 0;
-  const source = query(list.query, list.params(cursor), list.options);
+  const { isSearchable = true } = list;
+  const searchName = `find.${list.query.replace("/", "-")}`;
+  const text = isSearchable ? param(searchName) : null;
+  const position = list.key ? keyedPosition(list.query, list.key) : numberedPosition(list.query);
+  const params = [...list.params(position.cursor), ...(isSearchable ? [text] : [])];
+  const source = query(list.query, params, text ? { ...list.options, pace: "scan" } : list.options);
   const body = (/** @type {Row[]} */ all) => {
     const rows = all.slice(0, PAGE_ROWS);
-    const back = () => {
-      trail.pop();
-      redraw();
-    };
-    const forward = () => {
-      trail.push(list.key ? rows[PAGE_ROWS - 1][list.key[0]] : Number(cursor) + PAGE_ROWS);
-      redraw();
-    };
     const columns = typeof list.columns === "function" ? list.columns(rows) : list.columns;
+    const back = position.number > 1 ? position.back : null;
+    const forward = all.length > PAGE_ROWS ? () => position.forward(rows[PAGE_ROWS - 1]) : null;
     return html`${rows.length > 0 ? table(columns, rows) : empty("No rows.")}
-    ${pager(`Page ${trail.length + 1}`, trail.length > 0 ? back : null, all.length > PAGE_ROWS ? forward : null)}`;
+    ${pager(`Page ${position.number}`, back, forward)}`;
   };
-  return panel(title, source, body, { ...list, empty: trail.length > 0 ? undefined : list.empty });
+  const field = textFilter(searchName, "Search", { [positionName(list.query)]: null });
+  const none = text ? empty("No row matches.") : list.empty;
+  const isIdle = !text && position.number === 1 && source.rows?.length === 0;
+  return panel(title, source, body, {
+    ...list,
+    tools: [isSearchable && !isIdle ? field : nothing, list.tools],
+    empty: position.number > 1 ? undefined : none,
+  });
+}
+
+/** @typedef {{number: number, cursor: Param, back: () => void, forward: (last: Row) => void}} Position */
+
+/**
+ * The parameter of the address that has the position in a query's list.
+ * @param {string} name
+ * @returns {string}
+ */
+export function positionName(name) {
+  return `page.${name.replace("/", "-")}`;
 }
 
 /**
- * Another address starts at the first page again, but another moment does not.
  * @param {string} name
- * @returns {Param[]}
+ * @returns {Position}
  */
-export function trailOf(name) {
-  const address = changed({ at: null });
-  if (address !== trailsAddress) trails.clear();
-  trailsAddress = address;
-  const trail = trails.get(name) ?? [];
-  trails.set(name, trail);
-  return trail;
+function numberedPosition(name) {
+  const number = Math.max(1, Number.parseInt(param(positionName(name)) ?? "") || 1);
+  const go = (/** @type {number} */ to) => change({ [positionName(name)]: to > 1 ? to : null });
+  const cursor = (number - 1) * PAGE_ROWS;
+  return { number, cursor, back: () => go(number - 1), forward: () => go(number + 1) };
+}
+
+/**
+ * The address has the cursors of the pages that the user has passed.
+ * @param {string} name
+ * @param {[string, Param]} key The column that orders the rows, and the first cursor.
+ * @returns {Position}
+ */
+export function keyedPosition(name, [column, first]) {
+  const trail = new URLSearchParams(param(positionName(name)) ?? "").getAll("k");
+  const go = (/** @type {string[]} */ to) =>
+    change({ [positionName(name)]: String(new URLSearchParams(to.map((key) => ["k", key]))) });
+  return {
+    number: trail.length + 1,
+    cursor: trail.at(-1) ?? first,
+    back: () => go(trail.slice(0, -1)),
+    forward: (last) => go([...trail, String(last[column])]),
+  };
 }

@@ -2,7 +2,7 @@
 
 import * as format from "../format.js";
 import { change, moment } from "../route.js";
-import { presentTime, server, shownTime, snapshots } from "../store.js";
+import { identity, presentTime, server, shownTime, snapshots } from "../store.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { valueOf } from "./widgets.js";
 
@@ -29,6 +29,16 @@ function snapshotChoice() {
 }
 
 /** @returns {View} */
+function liveness() {
+  const { rows, error, isUnreachable } = identity();
+  if (!server.isReachable) return html`<span class="badge bad">Dashboard offline</span>`;
+  if (rows) return html`<span class="badge good">Live</span>`;
+  if (!error) return html`<span class="badge plain">Connecting</span>`;
+  const state = isUnreachable ? "Cluster unreachable" : "Not live";
+  return html`<span class="badge bad" title=${error.message}>${state}</span>`;
+}
+
+/** @returns {View} */
 export function timeControl() {
   const isPast = moment() !== null;
   const offset = isPast ? Math.round((shownTime() - presentTime()) / 1000) : 0;
@@ -36,7 +46,6 @@ export function timeControl() {
     select(presentTime() + Number(valueOf(event)) * 1000);
   const enter = (/** @type {Event} */ event) =>
     valueOf(event) && select(new Date(valueOf(event)).getTime());
-  const state = server.isReachable ? "Live" : "Offline";
   return html`<div class="time ${isPast ? "past" : ""}" role="group" aria-label="Time">
     ${snapshotChoice()}
     <button title="Ten seconds earlier" @click=${() => select(shownTime() - 10_000)}>−10 s</button>
@@ -58,7 +67,7 @@ export function timeControl() {
               @change=${enter}
             />
             <button class="primary" @click=${() => change({ at: null })}>Back to live</button>`
-        : html`<span class="badge ${server.isReachable ? "good" : "bad"}">${state}</span>`
+        : liveness()
     }
   </div>`;
 }

@@ -174,6 +174,15 @@ export function empty(text, ...commands) {
 }
 
 /**
+ * Says that the role may not see something. That is no sign of whether it exists.
+ * @param {string} text
+ * @returns {View}
+ */
+export function notPermitted(text) {
+  return html`<p class="padded">${badge("not permitted", "warn")} ${withCode(text)}</p>`;
+}
+
+/**
  * Shows the commands between backticks in a hint as code.
  * @param {string} text
  * @returns {View[]}
@@ -208,15 +217,16 @@ export function valueOf(event) {
  * A text field for a parameter of the address.
  * @param {string} name
  * @param {string} label
+ * @param {Params} others Further changes of the address.
  * @returns {View}
  */
-export function textFilter(name, label) {
+export function textFilter(name, label, others = {}) {
   return html`<input
     type="search"
     aria-label=${label}
     placeholder=${label}
     .value=${param(name) ?? ""}
-    @change=${(/** @type {Event} */ event) => change({ [name]: valueOf(event) })}
+    @change=${(/** @type {Event} */ event) => change({ ...others, [name]: valueOf(event) })}
   />`;
 }
 

@@ -76,7 +76,7 @@ async fn resume(
     as_json: bool,
 ) -> Result<()> {
     let placement = placement(workflows, args).await?;
-    let outcomes = wait(workflows.resume(ids, &placement)).await?;
+    let outcomes = wait(workflows.resume(ids, &placement, None)).await?;
     print::outcomes(&outcomes, "resumed", as_json);
     if outcomes.iter().any(|outcome| !outcome.changed) {
         tell("hint: `dbos workflow fork ID --step N` runs an ended workflow again from step N");

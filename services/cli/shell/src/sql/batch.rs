@@ -7,11 +7,12 @@ use std::ops::Range;
 
 use dbos_operation::{Failure, UNKNOWN, db};
 use kernel_sql_syntax::check_syntax;
+use kernel_sql_syntax::control::Kind;
 use tokio_postgres::Error;
 use tokio_postgres::error::{ErrorPosition, SqlState};
 
 use super::script::{Action, Script};
-use super::transaction::{Kind, State, Transaction};
+use super::transaction::{State, Transaction};
 
 pub struct Batch<'a> {
     script: &'a Script<'a>,

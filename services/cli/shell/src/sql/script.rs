@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use dbos_operation::Result;
 use dbos_operation::source::{BYTE_ORDER_MARK, Source};
+use kernel_sql_syntax::control::Kind;
 use kernel_sql_syntax::lexer;
 
 use super::backslash::{self, CatalogQuery, Command, Watch};
-use super::transaction::Kind;
 
 pub struct Script<'a> {
     pub source: &'a Source,

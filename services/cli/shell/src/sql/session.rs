@@ -9,6 +9,7 @@ use cli_console::output::late_spinner;
 use cli_console::query::{self, query};
 use dbos_operation::{Failure, Result, db};
 use indicatif::ProgressBar;
+use kernel_sql_syntax::control::Kind;
 use kernel_sql_syntax::lexer;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_postgres::Client;
@@ -17,7 +18,7 @@ use tokio_postgres::error::SqlState;
 use super::batch::Batch;
 use super::print::Format;
 use super::script::{Action, Script};
-use super::transaction::{Kind, State, Transaction};
+use super::transaction::{State, Transaction};
 use super::{SqlArgs, backslash, complete};
 
 pub struct Session {

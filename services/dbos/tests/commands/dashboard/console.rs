@@ -101,8 +101,50 @@ fn check_console(dashboard: &Dashboard) {
         (&script["rows"], &script["affected"]),
         (&json!([["450"]]), &json!(3))
     );
+    check_scripts(dashboard);
+    check_that_values_have_the_text_of_psql(dashboard);
     check_that_an_aborted_request_is_cancelled(dashboard);
     check_pages_and_downloads(dashboard);
+}
+
+fn check_scripts(dashboard: &Dashboard) {
+    let write = |sql: &str| dashboard.post("console", json!({"sql": sql, "write": true}));
+    let undone = |script: &Value| {
+        let steps = script.as_array().unwrap().iter();
+        Vec::from_iter(steps.map(|step| step["is_rolled_back"] == true))
+    };
+    let trial = write("begin; delete from t; rollback;").ok();
+    assert_eq!(trial["affected"], 0);
+    assert_eq!(trial["script"][1]["result"]["affected"], 450);
+    assert_eq!(undone(&trial["script"]), [true, true, false]);
+
+    let failed = write("CREATE TABLE u (k int); COMMIT; INSERT INTO u VALUES (1); SELECT 1 / 0");
+    let failed: Value = failed.body.parse().unwrap();
+    assert_eq!(undone(&failed["error"]["script"]), [false, false, true]);
+
+    let queries =
+        write("SELECT k FROM t; INSERT INTO u VALUES (2); SELECT k, k * 2 AS twice FROM u").ok();
+    assert_eq!(queries["script"][0]["result"]["more"], true);
+    assert_eq!(
+        queries["columns"][1],
+        json!({"name": "twice", "type": "int4"})
+    );
+    assert_eq!(queries["csv"], "\u{feff}k,twice\n2,4\n");
+    let whole = dashboard.post("console", json!({"sql": "TABLE t", "whole": true}));
+    assert_eq!(whole.ok()["rows"].as_array().unwrap().len(), 450);
+}
+
+fn check_that_values_have_the_text_of_psql(dashboard: &Dashboard) {
+    let sql = "SELECT '10.0.0.1'::inet, 'ab'::char(5), true, $1::date, $2::numeric, $3::text";
+    let params = json!(["2030-01-31", "1.50", "a\\'b"]);
+    for write in [false, true] {
+        let result = dashboard.post(
+            "console",
+            json!({"sql": sql, "params": params, "write": write}),
+        );
+        let expected = json!([["10.0.0.1", "ab   ", "t", "2030-01-31", "1.50", "a\\'b"]]);
+        assert_eq!(result.ok()["rows"], expected);
+    }
 }
 
 fn check_that_an_aborted_request_is_cancelled(dashboard: &Dashboard) {

@@ -5,6 +5,7 @@ mod http;
 mod logins;
 mod operations;
 mod panels;
+mod review;
 mod roles;
 mod server;
 mod usage;
@@ -79,24 +80,25 @@ fn long_the_dashboard_works_in_chromium() {
     let home = Home::new();
     let dashboard = up(&home, "3");
     populate(&home);
-    browse(&home, &dashboard.url);
+    browse(&home, &dashboard.url, HOSTILE);
 }
 
 #[test]
 #[ignore = "long: make test-long"]
 fn long_a_user_logs_in_with_chromium() {
     let home = Home::new();
-    home.dbos(&["cluster", "up", "--secure", "--nodes", "1"]);
-    let server = Foreground::start(&home, &[]);
-    browse(&home, &format!("https://{}/", server.dashboard.address));
+    let started = home.dbos(&["up", "--secure", "--nodes", "1", "--json"]);
+    let dashboard = Dashboard::of(&started, "dashboard");
+    let url = format!("https://{}/", dashboard.address);
+    browse(&home, &url, &dashboard.token);
 }
 
-fn browse(home: &Home, url: &str) {
+fn browse(home: &Home, url: &str, text: &str) {
     succeed(
         home,
         Command::new("node")
             .arg(script("browser.cjs"))
-            .args([BINARY, url, HOSTILE])
+            .args([BINARY, url, text])
             .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("dashboard"))
             .env("NODE_PATH", clients().join("node/node_modules")),
     );

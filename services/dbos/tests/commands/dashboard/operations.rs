@@ -5,10 +5,11 @@ use std::process::{Child, Stdio};
 use serde_json::{Value, json};
 use testkit::{Home, wait_until};
 
-use super::{Dashboard, up};
+use super::{BINARY, Dashboard, up};
 
 /// The panels that only these tests give data.
-pub const PANELS: [&str; 5] = [
+pub const PANELS: [&str; 6] = [
+    "jobs/waits",
     "services/exits",
     "statements/list",
     "statements/running",
@@ -84,12 +85,23 @@ fn a_lock_wait_is_shown_and_ended(home: &Home, dashboard: &Dashboard) {
         let action = json!({"action": "cancel_statement", "pid": wait["pid"], "started": started});
         dashboard.post("actions", action)
     };
-    cancel(&holding["started"]).fails(422, "already ended");
+    cancel(&holding["started"]).fails(409, "has changed");
     cancel(&wait["started"]).ok();
     assert!(error_of(waiter).contains("cancel"));
-    let (pid, connected) = (&wait["blocker"], &wait["blocker_connected"]);
-    let end = json!({"action": "end_connection", "pid": pid, "connected": connected});
-    dashboard.post("actions", end).ok();
+    let job_script =
+        "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE stock SET n = 2 WHERE id = 1; COMMIT";
+    let job = home.dbos(&["job", "submit", "--", BINARY, "sql", "-c", job_script]);
+    let params = json!(["0", job.trim(), "0", "0"]);
+    let waiting = row(dashboard, "jobs/waits", params, "object", "stock");
+    assert_eq!(waiting["holder_connection_id"], holding["pid"]);
+    let end = |transaction: &Value| {
+        let action = json!({"action": "end_connection", "pid": wait["blocker"],
+            "connected": wait["blocker_connected"], "transaction": transaction});
+        dashboard.post("actions", action)
+    };
+    // That of an earlier transaction of the blocker.
+    end(&wait["blocker_connected"]).fails(409, "has changed");
+    end(&wait["blocker_transaction"]).ok();
     error_of(holder);
 
     let inserts = row(
@@ -131,15 +143,25 @@ fn services_workers_and_dead_letters_are_looked_after(home: &Home, dashboard: &D
         |job: &Value| dashboard.post("download", json!({"kind": "output", "pool": 0, "job": job}));
     assert!(output(&exit["job_id"]).body.starts_with("no config\n"));
     output(&json!(99)).fails(422, "no output");
-    let scale = |n: i32| {
-        act(json!({"action": "scale_service", "pool": 0, "service": "crash", "replicas": n}))
+    let scale = |to: i64| {
+        act(
+            json!({"action": "scale_service", "pool": 0, "service": "crash", "version": 1, "from": 1, "to": to}),
+        )
     };
     scale(-1).fails(422, "0 to 1000");
+    scale(99_999_999_999).fails(422, "0 to 1000");
     scale(0).ok();
+    scale(5).fails(409, "has changed");
     row(dashboard, "services/list", service, "replicas", "0");
 
     for (action, state) in [("drain_worker", "draining"), ("resume_worker", "ready")] {
-        act(json!({"action": action, "pool": 0, "worker": 1})).ok();
+        let press = |worker: i32| {
+            act(
+                json!({"action": action, "pool": 0, "worker": worker, "reason": "drained in the dashboard"}),
+            )
+        };
+        press(1).ok();
+        press(1).fails(409, "has changed");
         row(
             dashboard,
             "workers/list",
@@ -147,26 +169,101 @@ fn services_workers_and_dead_letters_are_looked_after(home: &Home, dashboard: &D
             "state",
             state,
         );
-        act(json!({"action": action, "pool": 0, "worker": 99})).fails(422, "P0002");
+        press(99).fails(422, "P0002");
     }
 
     home.dbos(&["queue", "create", "orders"]);
-    home.dbos(&["queue", "send", "orders", "one"]);
-    let message: Value = home
-        .dbos(&["queue", "receive", "orders", "--json"])
-        .parse()
-        .unwrap();
-    home.dbos(&[
-        "queue",
-        "reject",
-        "orders",
-        message["receipt"].as_str().unwrap(),
-        "--dead",
-    ]);
-    let done = act(json!({"action": "redrive", "queue": "orders"})).ok();
-    assert_eq!(done["message"], "dead letters sent again: 1");
-    row(dashboard, "queues/show", json!(["orders"]), "ready", "1");
+    for payload in ["one", "two", "three"] {
+        home.dbos(&["queue", "send", "orders", payload]);
+        let message: Value = home
+            .dbos(&["queue", "receive", "orders", "--json"])
+            .parse()
+            .unwrap();
+        let receipt = message["receipt"].as_str().unwrap();
+        home.dbos(&["queue", "reject", "orders", receipt, "--dead"]);
+    }
+    let found = dashboard.panel(
+        "queues/dead_letters",
+        json!({"params": ["orders", "0", "tw"]}),
+    );
+    assert_eq!(found.len(), 1);
+    let one =
+        json!({"action": "redrive_message", "queue": "orders", "id": found[0]["id"].to_string()});
+    act(one.clone()).ok();
+    act(one).fails(409, "has changed");
+    let all = |dead: i64| act(json!({"action": "redrive", "queue": "orders", "dead": dead}));
+    all(3).fails(409, "has changed");
+    assert_eq!(all(2).ok()["message"], "dead letters sent again: 2");
+    row(dashboard, "queues/show", json!(["orders"]), "ready", "3");
     check_file_downloads(home, dashboard);
+}
+
+#[test]
+fn a_drained_worker_and_a_stopping_one_are_named_as_such() {
+    let home = Home::new();
+    let dashboard = up(&home, "1");
+    let sql = |sql: &str| home.output(&["sql", "--csv", "-c", sql]);
+    let job = home.dbos(&["job", "submit", "--array", "0-1", "--", "printf", "out"]);
+    home.dbos(&["job", "wait", job.trim()]);
+    let output = json!({"kind": "output", "pool": 0, "job": 1});
+    let labelled = "==> task 0 <==\nout\n==> task 1 <==\nout";
+    assert_eq!(dashboard.post("download", output).body, labelled);
+
+    let drain = json!({"action": "drain_worker", "pool": 0, "worker": 1});
+    dashboard.post("actions", drain).ok();
+    let job = home.dbos(&["job", "submit", "--", "true"]);
+    let why = dashboard.panel("jobs/why", json!({"params": ["0", job.trim()]}));
+    assert_eq!(why[0]["explanation"], "the workers that fit are draining");
+    // A worker that has got SIGTERM drains without a reason.
+    sql("UPDATE sched.worker SET drain_reason = NULL");
+    assert!(
+        sql("SELECT sched.drain(0, 1, NULL)")
+            .stderr
+            .contains("worker 1 is stopping")
+    );
+}
+
+#[test]
+fn a_preview_leads_to_no_later_write_of_its_user() {
+    let home = Home::new();
+    let dashboard = up(&home, "1");
+    let local = home.path().join("local");
+    std::fs::write(&local, "text").unwrap();
+    let put = |path| home.dbos(&["fs", "put", local.to_str().unwrap(), path]);
+    put("/secret");
+    let tree = dashboard
+        .panel("files/home", json!({"params": ["dbos"]}))
+        .remove(0);
+    let key = json!([
+        "dbos",
+        "/",
+        tree["home"].to_string().replace('"', ""),
+        "secret"
+    ]);
+    assert_eq!(
+        dashboard
+            .panel("files/preview", json!({"params": key}))
+            .len(),
+        1
+    );
+    put("/unrelated");
+    let params = json!(["/secret", "1 hour"]);
+    row(
+        &dashboard,
+        "provenance/upstream",
+        json!(["/unrelated", null]),
+        "source",
+        "user:dbos",
+    );
+    row(
+        &dashboard,
+        "provenance/downstream",
+        params.clone(),
+        "target",
+        "mount:dashboard",
+    );
+    let reached = dashboard.panel("provenance/downstream", json!({"params": params}));
+    assert_eq!(reached.len(), 1, "{reached:?}");
 }
 
 fn check_file_downloads(home: &Home, dashboard: &Dashboard) {

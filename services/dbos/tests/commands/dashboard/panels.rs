@@ -23,8 +23,9 @@ fn present_cases(table_oid: &str) -> Vec<Case> {
         ("cluster/replicas", json!([]), json!({"partition_id": 3, "leader": 1, "role": "leader"})),
         ("cluster/sessions", json!(["1", "0"]), json!({"state": "active"})),
         ("cluster/problems", json!(["0"]), json!({"kind": "dead_letters"})),
+        ("cluster/role", json!([]), json!({"role": "dbos"})),
         ("cluster/problem_count", json!([]), json!({})),
-        ("backups/stores", json!(["0"]), json!({"is_continuous": false, "is_old": false, "failure": null})),
+        ("backups/stores", json!(["0"]), json!({"is_continuous": false, "problems": null})),
         ("backups/periods", json!(["0"]), json!({"kind": "covered"})),
         ("backups/list", json!(["0"]), json!({"number": 1, "damage": null})),
         ("quotas/roles", json!(["0"]), json!({"role_name": "capped", "limit_value": 5, "used": 0})),
@@ -48,14 +49,18 @@ fn present_cases(table_oid: &str) -> Vec<Case> {
         ("provenance/consumers", json!([]), json!({"consumer": "peek", "held_percent": 0, "is_full": false})),
         ("provenance/downstream", json!(["user:dbos", "1 minute"]), json!({"target": hostile_file})),
         ("branches/list", json!(["0"]), json!({"name": "trial", "owner": "dbos"})),
-        ("branches/schema", json!(["rehearsal"]), json!({"object": "table fresh"})),
-        ("branches/conflicts", json!(["rehearsal", "0"]), json!({"reason": "the trunk has created it", "base_row": null})),
+        ("branches/version", json!(["trial"]), json!({})),
+        ("branches/conflict_count", json!(["rehearsal"]), json!({"conflicts": 1})),
+        ("branches/schema", json!(["rehearsal", "0"]), json!({"object": "table fresh"})),
+        ("branches/conflicts", json!(["rehearsal", "0"]), json!({"reason": "the trunk has created it", "path": null})),
         ("branches/inputs", json!(["rehearsal", "0"]), json!({"table_name": "public.observed"})),
         ("branches/tables", json!(["trial", "0"]), json!({"inserted": 1, "deleted": 0})),
         ("branches/rows", json!(["trial", table_oid, "0"]), json!({"action": "insert"})),
         ("branches/files", json!(["trial", "0"]), json!({"path": "/docs/a.txt", "action": "modified"})),
         ("branches/file_diff", json!(["trial", "dbos", "/docs/a.txt", "/docs/a.txt"]), json!({"line": "-abc"})),
         ("branches/effects", json!(["trial", "0"]), json!({"action": "send", "target": "queue orders"})),
+        ("jobs/processes", json!(["0", "4", null, "0"]), json!({"command": "sleep 1000"})),
+        ("jobs/open_files", json!(["0", "4", "0", "0"]), json!({"local_path": "/dev/null"})),
         ("workflows/schemas", json!([]), json!({"name": "dbos"})),
     ]
 }
@@ -76,6 +81,8 @@ fn cases_with_history(home: &str) -> Vec<Case> {
         ("jobs/by_state", json!(["0", NEWEST, "failed", null, "port"]), json!({"job_id": 2})),
         ("jobs/queue", json!(["0", "0"]), json!({"job_id": 3, "tasks": 60, "hold": "unfit"})),
         ("jobs/show", json!(["0", "2"]), json!({"kind": "graph", "failed": 1, "aborted": 1})),
+        ("jobs/show", json!(["0", "2", "0"]), json!({"state": "failed", "task_state": "succeeded"})),
+        ("jobs/show", json!(["0", "3", "7"]), json!({"task_state": "pending"})),
         ("jobs/why", json!(["0", "3"]), json!({"tasks": 60, "reason": "no_worker"})),
         ("jobs/graph", json!(["0", "2"]), json!({"name": "fetch", "next": "[1, 2]"})),
         ("jobs/attempts", json!(["0", "2", "0", NEWEST, "0"]), json!({"task_name": "check", "exit_code": 3})),
@@ -101,6 +108,9 @@ fn cases_with_history(home: &str) -> Vec<Case> {
         ("queues/show", json!(["orders"]), json!({"ready": 1, "dead": 1})),
         ("queues/messages", json!(["orders", "0"]), json!({"state": "ready", "size": HOSTILE.len()})),
         ("queues/dead_letters", json!(["orders", "0"]), json!({"reason": HOSTILE, "key": HOSTILE})),
+        ("queues/dead_letter", json!(["orders", "1"]), json!({"reason": HOSTILE, "size": HOSTILE.len()})),
+        ("queues/show", json!(["sub:reader"]), json!({"depth": 0, "lag": 1})),
+        ("queues/unread", json!(["sub:reader", "0"]), json!({"topic": "news", "key": HOSTILE})),
         ("queues/topics", json!([null, "0"]), json!({"topic": "news", "subscriptions": 1})),
         ("queues/publications", json!(["news", NEWEST]), json!({"key": HOSTILE})),
         ("queues/subscriptions", json!(["news", "0"]), json!({"subscription": "reader", "lag": 1})),
@@ -110,12 +120,42 @@ fn cases_with_history(home: &str) -> Vec<Case> {
     ]
 }
 
-/// The nodes' statistics may lag, so this waits for the row.
-fn check(dashboard: &Dashboard, (name, params, expected): &Case, at: Option<&str>) {
+fn request((name, params, _): &Case, at: Option<&str>) -> Value {
     let mut request = json!({"params": params, "at": at});
     if name.starts_with("workflows/") {
         (request["database"], request["schema"]) = ("shop".into(), "dbos".into());
     }
+    request
+}
+
+/// A list's last parameter is a text that its rows must contain.
+fn check_search(dashboard: &Dashboard, case: &Case) {
+    let name = case.0;
+    let response = dashboard
+        .post(&format!("panels/{name}"), request(case, None))
+        .ok();
+    if !response["sql"]
+        .as_str()
+        .unwrap()
+        .contains("Only those that contain")
+    {
+        return;
+    }
+    for (text, is_found) in [("", true), ("%no such text", false)] {
+        let mut request = request(case, None);
+        request["params"].as_array_mut().unwrap().push(text.into());
+        assert_eq!(
+            !dashboard.panel(name, request).is_empty(),
+            is_found,
+            "{name}"
+        );
+    }
+}
+
+/// The nodes' statistics may lag, so this waits for the row.
+fn check(dashboard: &Dashboard, case: &Case, at: Option<&str>) {
+    let (name, _, expected) = case;
+    let request = request(case, at);
     let fields = expected.as_object().unwrap();
     let matches = |row: &Value| fields.iter().all(|(name, value)| row[name] == *value);
     let first = dashboard.panel(name, request.clone());
@@ -132,8 +172,6 @@ fn check(dashboard: &Dashboard, (name, params, expected): &Case, at: Option<&str
 fn every_panel_shows_its_data_and_every_button_works() {
     let home = Home::new();
     let dashboard = up(&home, "1");
-    the_buttons_merge_and_drop_a_branch(&home, &dashboard);
-    home.dbos(&["fs", "rm", "/made"]);
     populate(&home);
     home.dbos(&["sql", "-c", "SELECT dbos_provenance_ack('peek', 0, 0)"]);
     home.dbos(&["snapshot", "create", "populated"]);
@@ -145,10 +183,19 @@ fn every_panel_shows_its_data_and_every_button_works() {
     let mut covered: BTreeSet<&str> = all.iter().map(|case| case.0).collect();
     covered.extend(super::operations::PANELS);
     covered.extend(super::usage::PANELS);
+    // The tests of reviews and of roles have these.
+    covered.extend(["branches/file_sides", "files/rights"]);
     assert_eq!(covered, dashboard::panel_names().collect());
     for case in &all {
         check(&dashboard, case, None);
+        check_search(&dashboard, case);
     }
+    let failed = json!({"params": ["0", "2", "0", NEWEST, "0", "failed"]});
+    let failed = dashboard.panel("jobs/attempts", failed);
+    assert_eq!(
+        (failed.len(), &failed[0]["task_name"]),
+        (1, &json!("check"))
+    );
     let examples = dashboard.send("GET /api/examples", &[], "").ok();
     assert!(examples.as_array().unwrap().len() > 5);
 
@@ -174,53 +221,48 @@ fn every_panel_shows_its_data_and_every_button_works() {
 }
 
 fn use_the_buttons(dashboard: &Dashboard) {
-    let job = |action: &str, job: i64| {
-        dashboard.post("actions", json!({"action": action, "pool": 0, "job": job}))
+    let shown = |job: &str| {
+        dashboard
+            .panel("jobs/show", json!({"params": ["0", job]}))
+            .remove(0)
     };
-    let state = || dashboard.panel("jobs/show", json!({"params": ["0", "3"]}))[0]["state"].clone();
-    job("cancel_job", 3).ok();
-    assert_eq!(state(), "cancelled");
-    job("retry_job", 3).ok();
-    assert_eq!(state(), "pending");
-    job("cancel_job", 3).ok();
-    job("retry_job", 1).fails(422, "job 1 is succeeded");
-    job("cancel_job", 99).fails(422, "P0002");
+    let cancel = |job: i64| {
+        dashboard.post(
+            "actions",
+            json!({"action": "cancel_job", "pool": 0, "job": job}),
+        )
+    };
+    let retry = |job: i64, seen: &Value| {
+        let action =
+            json!({"action": "retry_job", "pool": 0, "job": job, "finished": seen["finished_at"]});
+        dashboard.post("actions", action)
+    };
+    cancel(3).ok();
+    let cancelled = shown("3");
+    assert_eq!(cancelled["state"], "cancelled");
+    retry(3, &cancelled).ok();
+    assert_eq!(shown("3")["state"], "pending");
+    cancel(3).ok();
+    retry(3, &cancelled).fails(409, "has changed");
+    retry(1, &shown("1")).fails(422, "job 1 is succeeded");
+    cancel(99).fails(422, "P0002");
 
-    let workflow = |action: &str, schema: &str, id: &str| {
-        let body =
-            json!({"action": action, "database": "shop", "schema": schema, "id": id, "step": 2});
+    let workflow = |change: &str, schema: &str, id: &str| {
+        let body = json!({"action": "workflow", "change": change, "database": "shop", "schema": schema,
+            "id": id, "step": 2, "status": "CANCELLED"});
         dashboard.post("actions", body)
     };
     let show = |id: &Value| {
         let request = json!({"params": [id], "database": "shop", "schema": "dbos"});
         dashboard.panel("workflows/show", request).remove(0)
     };
-    workflow("cancel_workflow", "dbos", "waiting").ok();
+    workflow("resume", "dbos", "waiting").fails(409, "has changed");
+    workflow("cancel", "dbos", "waiting").ok();
     assert_eq!(show(&"waiting".into())["status"], "CANCELLED");
-    workflow("resume_workflow", "dbos", "waiting").ok();
+    workflow("resume", "dbos", "waiting").ok();
     assert_eq!(show(&"waiting".into())["status"], "ENQUEUED");
-    let fork = workflow("fork_workflow", "dbos", HOSTILE).ok();
+    let fork = workflow("fork", "dbos", HOSTILE).ok();
     assert_eq!(fork["message"], "workflow forked; steps copied: 1");
     assert_eq!(show(&fork["id"])["forked_from"], HOSTILE);
-    workflow("cancel_workflow", HOSTILE, "paid").fails(422, "has no workflows");
-}
-
-/// Needs a cluster without branches.
-fn the_buttons_merge_and_drop_a_branch(home: &Home, dashboard: &Dashboard) {
-    for branch in ["first", "second"] {
-        home.dbos(&["branch", "create", branch]);
-        home.dbos(&["fs", "mkdir", "--branch", branch, "/made"]);
-    }
-    let press = |action: &str, branch: &str| {
-        dashboard.post("actions", json!({"action": action, "branch": branch}))
-    };
-    press("merge_branch", "first").ok();
-    assert!(home.dbos(&["fs", "ls", "/"]).contains("made"));
-    assert!(
-        press("merge_branch", "second")
-            .body
-            .contains("/made of dbos: the trunk has created it")
-    );
-    press("drop_branch", "second").ok();
-    assert_eq!(home.dbos(&["branch", "list", "--json"]), "");
+    workflow("cancel", HOSTILE, "paid").fails(422, "has no workflows");
 }

@@ -143,6 +143,7 @@ fn a_role_neither_changes_nor_reads_the_things_of_another() {
         |user: &Dashboard, sql: &str| user.post("console", json!({"sql": sql, "write": true}));
 
     check_downloads(&ann, &bob);
+    check_that_pages_tell_refusals_from_emptiness(&ann, &bob);
     row_above(
         &ann,
         "usage/resources",
@@ -158,12 +159,12 @@ fn a_role_neither_changes_nor_reads_the_things_of_another() {
 
     for (action, owner, message) in [
         (
-            json!({"action": "redrive", "queue": "q"}),
+            json!({"action": "redrive", "queue": "q", "dead": 1}),
             &ann,
             "dead letters sent again: 1",
         ),
         (
-            json!({"action": "scale_service", "pool": 0, "service": "web", "replicas": 0}),
+            json!({"action": "scale_service", "pool": 0, "service": "web", "version": 1, "from": 1, "to": 0}),
             &ann,
             "service web scaled to 0",
         ),
@@ -173,7 +174,7 @@ fn a_role_neither_changes_nor_reads_the_things_of_another() {
             "worker 1 is draining",
         ),
         (
-            json!({"action": "resume_worker", "pool": 0, "worker": 1}),
+            json!({"action": "resume_worker", "pool": 0, "worker": 1, "reason": "drained in the dashboard"}),
             &own,
             "worker 1 is ready",
         ),
@@ -192,6 +193,40 @@ fn a_role_neither_changes_nor_reads_the_things_of_another() {
     home.dbos(&["queue", "rm", "--force", "q"]);
     write(&bob, "SELECT mq.create_queue('q')").ok();
     assert_eq!(write(&bob, anns).ok()["rows"], json!([]));
+}
+
+fn check_that_pages_tell_refusals_from_emptiness(ann: &Dashboard, bob: &Dashboard) {
+    for (user, is_allowed) in [(ann, true), (bob, false)] {
+        let first = |panel, params| user.panel(panel, json!({"params": params})).remove(0);
+        let job = first("jobs/show", json!(["0", "1"]));
+        assert_eq!(job["is_readable"], is_allowed);
+        let tree = first("files/home", json!(["ann"]));
+        assert_eq!(tree["is_restricted"], true);
+        let home = tree["home"].to_string().replace('"', "");
+        let rights = first("files/rights", json!(["ann", home]));
+        assert_eq!(rights["may_read"], is_allowed);
+    }
+}
+
+#[test]
+fn open_pages_leave_half_of_a_roles_connections_to_its_other_clients() {
+    let home = Home::new();
+    home.dbos(&["cluster", "up", "--secure", "--nodes", "1"]);
+    let limited = "CREATE USER ann PASSWORD 'secret' CONNECTION LIMIT 5";
+    home.dbos(&["sql", "-c", limited]);
+    let server = Foreground::start(&home, &[]);
+    let ann = log_in(&server.dashboard, "ann");
+    std::thread::scope(|scope| {
+        for _ in 0..12 {
+            scope.spawn(|| {
+                for _ in 0..5 {
+                    assert_eq!(ann.panel("cluster/role", json!({}))[0]["role"], "ann");
+                }
+            });
+        }
+    });
+    let count = "SELECT count(*) <= 2 AS few FROM pg_stat_activity WHERE usename = 'ann'";
+    assert_eq!(home.dbos(&["sql", "--csv", "-c", count]), "few\nt\n");
 }
 
 fn check_downloads(ann: &Dashboard, bob: &Dashboard) {

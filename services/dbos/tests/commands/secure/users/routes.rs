@@ -33,7 +33,11 @@ fn refusal(panel: &str, is_allowed: bool) -> Option<&'static str> {
         "backups/stores" | "backups/periods" | "backups/list" => Some("42P01"),
         _ if is_allowed => None,
         "jobs/why" => Some("42501"),
-        "queues/dead_letters" | "queues/messages" | "queues/show" => Some("P0002"),
+        "queues/dead_letter"
+        | "queues/dead_letters"
+        | "queues/messages"
+        | "queues/show"
+        | "queues/unread" => Some("P0002"),
         _ => None,
     }
 }
@@ -92,7 +96,11 @@ impl Data {
             "provenance/upstream" | "provenance/downstream" => {
                 json!([format!("file:{name}:/note"), null])
             }
-            "queues/dead_letters" | "queues/messages" => json!([name, "0"]),
+            "queues/dead_letter" | "queues/dead_letters" | "queues/messages" | "queues/unread" => {
+                json!([name, "0"])
+            }
+            "files/rights" => json!([name, home]),
+            "jobs/open_files" | "jobs/processes" | "jobs/waits" => json!(["0", job, null, "0"]),
             "queues/publications" => json!([name, NEWEST]),
             "queues/subscriptions" | "queues/topics" => json!([name, "0"]),
             "services/cron" | "services/list" | "workers/list" => json!(["0", null, "0"]),
@@ -231,7 +239,10 @@ impl<'a> Reader<'a> {
                 json!({"action": "drain_worker", "pool": 0, "worker": 1}),
                 "42501",
             ),
-            (json!({"action": "redrive", "queue": other.owner}), "P0002"),
+            (
+                json!({"action": "redrive", "queue": other.owner, "dead": 0}),
+                "P0002",
+            ),
         ] {
             self.server
                 .dashboard

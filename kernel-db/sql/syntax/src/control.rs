@@ -1,0 +1,49 @@
+//! Tells from its first words what a statement does to the transaction. Clients use it, because their
+//! driver reports neither command tags nor the transaction status.
+
+use crate::lexer;
+
+/// What a statement does to the transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Begin,
+    /// With `chain`, a new transaction starts at once.
+    Commit {
+        chain: bool,
+    },
+    Rollback {
+        chain: bool,
+    },
+    RollbackToSavepoint,
+    /// Neither starts nor ends a transaction.
+    Other,
+}
+
+impl Kind {
+    pub fn of(sql: &str) -> Self {
+        let words = first_words(sql);
+        let has = |word: &str| words.iter().any(|found| found == word);
+        let chain = has("chain") && !has("no");
+        match words.first().map_or("", String::as_str) {
+            "begin" | "start" => Self::Begin,
+            "rollback" if has("to") => Self::RollbackToSavepoint,
+            "commit" | "end" => Self::Commit { chain },
+            "rollback" | "abort" => Self::Rollback { chain },
+            "prepare" if has("transaction") => Self::Commit { chain: false },
+            _ => Self::Other,
+        }
+    }
+}
+
+/// In lower case, and enough of them for COMMIT WORK AND NO CHAIN.
+pub fn first_words(sql: &str) -> Vec<String> {
+    let (mut words, mut at) = (Vec::new(), 0);
+    while at < sql.len() && words.len() < 5 {
+        at = lexer::blank(sql, at).unwrap_or_else(|| {
+            let end = lexer::token(sql, at);
+            words.push(sql[at..end].to_ascii_lowercase());
+            end
+        });
+    }
+    words
+}

@@ -1,0 +1,2 @@
+-- The role whose rights the pages have.
+SELECT session_user::text AS role
