@@ -160,11 +160,12 @@ UNION ALL
 SELECT 'dependency', 'job ' || d.after_job_id, d.pool, d.job_id, NULL, NULL, NULL, NULL, j.submitted_at, d.pool,
        d.after_job_id, NULL, NULL, NULL
 FROM sched.pool p JOIN sched.dependency d ON d.pool = p.pool JOIN sched.job j ON j.pool = d.pool AND j.job_id = d.job_id
+WHERE j.finished_at IS NULL
 UNION ALL
 SELECT 'dependency', 'task ' || d.after_index || ' of job ' || d.after_job_id, d.pool, d.job_id, nullif(d.task_index, -1),
        NULL, NULL, NULL, j.submitted_at, d.pool, d.after_job_id, d.after_index, NULL, NULL
 FROM sched.pool p JOIN sched.task_dependency d ON d.pool = p.pool
-JOIN sched.job j ON j.pool = d.pool AND j.job_id = d.job_id
+JOIN sched.job j ON j.pool = d.pool AND j.job_id = d.job_id WHERE j.finished_at IS NULL
 UNION ALL
 SELECT 'dependency', 'task ' || e.task_index || ' of job ' || g.job_id, g.pool, g.job_id, e.next_index, NULL, NULL, NULL,
        NULL, g.pool, g.job_id, e.task_index, NULL, NULL

@@ -2,5 +2,5 @@
 SELECT data, CASE WHEN $3::int8 IS NULL AND (SELECT tasks > 1 FROM sched.job WHERE pool = $1::int4 AND job_id = $2::int8)
                   THEN task_index END
 FROM sched.output
-WHERE job_id = $2 AND pool = $1 AND ($3 IS NULL OR task_index = $3)
+WHERE job_id = $2::int8 AND pool = $1::int4 AND ($3::int8 IS NULL OR task_index = $3)
 ORDER BY task_index, position

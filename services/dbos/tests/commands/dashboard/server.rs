@@ -98,7 +98,7 @@ fn check_pages(dashboard: &Dashboard) {
         .fails(404, "no such panel");
     dashboard
         .post("panels/jobs/show", json!({}))
-        .fails(422, "has 2 parameters");
+        .fails(422, "has 3 parameters");
     dashboard
         .post("panels/jobs/show", json!({"params": ["0", "1 OR true"]}))
         .fails(422, "22P02");

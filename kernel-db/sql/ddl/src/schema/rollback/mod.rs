@@ -169,10 +169,14 @@ impl WayBack {
     /// The rows of a cluster-local table describe the running cluster, which a rollback does not
     /// change. They go back only if the table was chosen, or must match a parent or an older definition.
     fn keeps_rows(&self, table: &Table) -> bool {
+        let oid = table.meta.oid;
+        let versions = self.target().object(oid).zip(self.now.object(oid));
         self.is_whole
             && self.now.is_cluster_local(table)
             && table.foreign_keys.is_empty()
-            && !self.change.changed.contains(&table.meta.oid)
+            && (!self.change.changed.contains(&oid)
+                || versions
+                    .is_some_and(|(old, new)| crate::namespace::differ_in_comments(old, new)))
     }
 
     pub fn changed_objects(&self) -> Vec<ChangedObject> {

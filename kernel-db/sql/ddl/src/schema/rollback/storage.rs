@@ -32,9 +32,6 @@ pub(super) fn returned_table(old: &Table, current: Option<&Table>) -> Table {
     if let Some(current) = current {
         table.next_index_id = old.next_index_id.max(current.next_index_id);
         table.capture = capture(old, current);
-        if current.cluster_local {
-            keep_comments(&mut table, current);
-        }
     }
     let Some(current) = current.filter(|current| is_stored_alike(old, current)) else {
         // The history under this storage id is not the table's, or has rows of another shape.
@@ -52,16 +49,6 @@ pub(super) fn returned_table(old: &Table, current: Option<&Table>) -> Table {
         index.since = kept.map_or(Some(PENDING), |kept| kept.since);
     }
     table
-}
-
-/// A cluster-local table keeps its rows only while its definition stays, and a comment must not change that.
-fn keep_comments(table: &mut Table, current: &Table) {
-    table.meta.comment.clone_from(&current.meta.comment);
-    for column in &mut table.columns {
-        if let Some(today) = current.columns.iter().find(|c| c.name == column.name) {
-            column.comment.clone_from(&today.comment);
-        }
-    }
 }
 
 fn is_stored_alike(a: &Table, b: &Table) -> bool {
