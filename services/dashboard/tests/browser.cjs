@@ -232,8 +232,8 @@ async function pagesShowAnEarlierMoment(page) {
 
 async function theConsoleHighlightsAndCompletes(page) {
   await page.goto(address("sql"));
-  await page.reload();
   const editor = page.getByLabel("SQL", { exact: true });
+  await editor.clear();
   for (const [typed, choice] of [
     ["sel", "SELECT"],
     [" 1, '<img>' FROM worker_l", "sched.worker_list"],

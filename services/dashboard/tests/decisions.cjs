@@ -165,7 +165,7 @@ async function oneRowOfManyIsFound(page) {
 }
 
 async function aPageTellsWhatTheCommandTells(page) {
-  dbos("service", "create", "broken", "--scale-by", "SELECT 1/0", "--max-replicas", "2", "--", "sleep", "1000");
+  dbos("service", "create", "broken", "--scale-by", "SELECT 1/0", "--", "sleep", "1000");
   await page.goto(address("services"));
   await sees(region(page, "Services").getByRole("row", { name: "broken" }), "division by zero");
   dbos("service", "rm", "broken");

@@ -112,7 +112,7 @@ LEFT JOIN (
           FROM dbos_os.workers w WHERE w.state IN ('ready', 'draining') GROUP BY w.machine, w.pool, w.budget_id) x
     GROUP BY x.machine) b ON b.machine = m.machine;
 
--- The join with sched.pool lets a query name a job by its id alone.
+-- The condition on the pool lets a query name a job by its id alone.
 CREATE OR REPLACE VIEW os.jobs AS
 SELECT j.pool, j.job_id, j.name, j.user_name, j.kind, j.state,
        CASE WHEN j.state = 'pending' THEN (SELECT r.explanation FROM dbos_os.reasons(j.pool, j.job_id) r LIMIT 1) END AS reason,
@@ -125,7 +125,7 @@ SELECT j.pool, j.job_id, j.name, j.user_name, j.kind, j.state,
        CASE WHEN j.running > 0 THEN (
            SELECT u.memory_bytes FROM dbos_os.job_use(j.pool, j.job_id, 0, 9223372036854775807) u) END AS memory_bytes,
        j.submitted_at, j.started_at, j.finished_at
-FROM sched.pool p JOIN sched.job j ON j.pool = p.pool WHERE NOT j.expired;
+FROM sched.job j WHERE j.pool IN (SELECT p.pool FROM sched.pool p) AND NOT j.expired;
 
 -- Only a row of sched.task that has started stands for one task.
 CREATE OR REPLACE VIEW os.tasks AS
@@ -133,11 +133,12 @@ SELECT t.pool, t.job_id, i AS task_index, s.name, replace(t.state, 'waiting', 'p
        nullif(t.attempts, 0) AS attempt, coalesce(r.worker_id, a.worker_id) AS worker_id,
        coalesce(w.hostname, w.host) AS machine, s.command, s.cpus, s.memory, u.processes, u.cpu_percent, u.memory_bytes,
        coalesce(r.started_at, a.started_at) AS started_at, a.finished_at, a.cause, a.exit_code
-FROM sched.pool p JOIN sched.task t ON t.pool = p.pool
+FROM sched.task t
 LEFT JOIN sched.running r ON r.pool = t.pool AND r.job_id = t.job_id AND r.task_index = t.task_index
 LEFT JOIN LATERAL dbos_os.step(t.pool, t.job_id, t.step) s ON true
 LEFT JOIN LATERAL dbos_os.ended_attempt(t.pool, t.job_id, t.task_index, t.attempts) a ON true
 LEFT JOIN LATERAL (SELECT * FROM dbos_os.job_use(t.pool, t.job_id, t.task_index, t.task_index)
                    WHERE r.worker_id IS NOT NULL) u ON true
 LEFT JOIN sched.worker w ON w.pool = t.pool AND w.worker_id = coalesce(r.worker_id, a.worker_id)
-CROSS JOIN LATERAL generate_series(t.first_index, t.task_index, t.stride) AS i;
+CROSS JOIN LATERAL generate_series(t.first_index, t.task_index, t.stride) AS i
+WHERE t.pool IN (SELECT p.pool FROM sched.pool p);
