@@ -131,9 +131,9 @@ function script(steps) {
   const isControl = (/** @type {Row} */ { statement }) => TRANSACTION_CONTROL.test(statement);
   /** @type {Column[]} */
   const columns = [
+    { title: "Effect", cell: (step) => (isControl(step) ? nothing : effect(step)) },
     { title: "Statement", kind: "text", cell: (step) => code(step.statement) },
     { title: "Result", cell: (step) => (isControl(step) ? nothing : outcome(step)) },
-    { title: "Effect", cell: (step) => (isControl(step) ? nothing : effect(step)) },
   ];
   const undone = steps.filter((step) => step.is_rolled_back).length;
   const rest = `Only the first ${PAGE_ROWS} of ${format.count(steps.length)} statements are listed. ${format.count(undone)} were rolled back.`;

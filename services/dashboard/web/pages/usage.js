@@ -154,7 +154,7 @@ export function throughputPanel() {
  */
 export function depthPanel(queue) {
   const figures = [
-    { title: "Messages", columns: ["waiting"], show: format.rounded },
+    { title: queue?.startsWith("sub:") ? "Messages taken from the topics" : "Messages", columns: ["waiting"], show: format.rounded },
     { title: "Dead letters", columns: ["dead"], show: format.rounded },
   ];
   return chartsPanel(queue === null ? "Deepest queues" : "Depth", "usage/queues", [queue], figures);

@@ -15,6 +15,7 @@ use testkit::wait_until;
 use super::faults::Running;
 use super::stores::{MAIL, PROBLEMS, site_with_people};
 use super::{DIGEST, Site, continuous, fill};
+use crate::dashboard::Foreground;
 
 const SECRET: &str = "secret-of-the-test";
 const SNAPSHOTS: &str = "SELECT count(*) FROM dbos_audit WHERE event = 'backup_directory'";
@@ -126,6 +127,16 @@ fn long_a_bucket_takes_backups_erasures_and_retention_and_its_loss_is_a_problem(
     ]);
     assert!(update.status().unwrap().success());
 
+    let pages = Foreground::start(&site.0, &[]);
+    let shown = |panel| {
+        pages
+            .dashboard
+            .panel(panel, json!({"params": ["0"]}))
+            .remove(0)
+    };
+    assert_eq!(shown("backups/stores")["problems"], json!(null));
+    assert_eq!(shown("backups/list")["store"], "s3://backups/a/b");
+
     site.run("cluster up --name copy --nodes 1 --partitions 3");
     site.run(&format!("backup restore {store} --name copy"));
     assert_eq!(site.value("copy", MAIL), "c");
@@ -139,6 +150,8 @@ fn long_a_bucket_takes_backups_erasures_and_retention_and_its_loss_is_a_problem(
         problem.contains("s3://backups/a/b is unreachable"),
         "{problem}"
     );
+    let problems = shown("backups/stores")["problems"].to_string();
+    assert!(problems.contains("is unreachable"), "{problems}");
     let key = fs::read_to_string(site.path("key")).unwrap();
     let mut grep = Command::new("grep");
     grep.args(["-rlaF", "-e", SECRET, "-e", "X-Amz", "-e", key.trim()]);

@@ -1,6 +1,7 @@
 //! The dashboard: its routes, every panel's SQL, and in the long tier its pages in Chromium.
 
 mod console;
+mod elsewhere;
 mod http;
 mod logins;
 mod operations;

@@ -9,8 +9,10 @@ mod languages;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use testkit::Home;
+
+use crate::dashboard::Foreground;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 /// The variables that a worker gives to a replica, unless the user has set them.
@@ -88,7 +90,37 @@ fn check_commands_on_the_kernel(language: &str) -> Home {
     home.dbos(&["cluster", "up", "--nodes", "1", "--durability", "memory"]);
     let url = format!("postgresql://dbos@127.0.0.1:{}/dbos", home.port());
     check_commands(&url, language);
+    check_dashboard(&home);
     home
+}
+
+/// The dashboard finds the library's tables, and shows the workflow `done` as the commands do.
+fn check_dashboard(home: &Home) {
+    let server = Foreground::start(home, &[]);
+    let dashboard = &server.dashboard;
+    let schemas = |database: &Value| {
+        let found = dashboard.panel("workflows/schemas", json!({"database": database["name"]}));
+        Some(json!({"database": database["name"], "schema": found.first()?["name"]}))
+    };
+    let databases = dashboard.panel("console/databases", json!({}));
+    let scope = databases.iter().find_map(schemas).unwrap();
+    let panel = |name, params| {
+        let mut request = scope.clone();
+        request["params"] = params;
+        dashboard.panel(name, request)
+    };
+    let listed = panel("workflows/list", json!(["SUCCESS", null, "0", "done"]));
+    assert!(listed.iter().any(|row| row["id"] == "done"), "{listed:?}");
+    let expected = &rows(home, &["workflow", "show", "done"])[0];
+    let shown = &panel("workflows/show", json!(["done"]))[0];
+    for field in ["status", "name", "executor"] {
+        assert_eq!(shown[field], expected[field], "{field}");
+    }
+    let steps = rows(home, &["workflow", "steps", "done"]);
+    assert_eq!(
+        panel("workflows/steps", json!(["done", "-1"])).len(),
+        steps.len()
+    );
 }
 
 #[test]
