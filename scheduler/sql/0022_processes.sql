@@ -1,6 +1,6 @@
 -- What workers see of their tasks' processes. See jobs/processes.sql.
 
-ALTER TABLE sched.worker ADD COLUMN IF NOT EXISTS hostname text;
+ALTER TABLE sched.worker ADD COLUMN IF NOT EXISTS hostname text, ADD COLUMN IF NOT EXISTS is_stopping bool;
 
 CREATE TABLE IF NOT EXISTS sched.process (
     pool         int4   NOT NULL,

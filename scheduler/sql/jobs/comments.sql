@@ -323,6 +323,7 @@ COMMENT ON COLUMN sched.worker.drain_reason IS 'Why an administrator has drained
 COMMENT ON COLUMN sched.worker.quiet_lease_s IS
     'The length of its lease while it is quiet, and otherwise NULL.';
 COMMENT ON COLUMN sched.worker.hostname IS 'The name of its machine.';
+COMMENT ON COLUMN sched.worker.is_stopping IS 'True once it has begun to stop, as after SIGTERM.';
 
 COMMENT ON VIEW sched.worker_list IS
     'One row per worker. An expired lease shows as `lost` at once.';

@@ -39,9 +39,8 @@ DECLARE
     replica int8;
 BEGIN
     PERFORM sched.require(coalesce(length(in_reason), 0) <= 255, 'a reason has at most 255 characters');
-    -- A worker that drains without a reason has begun that by itself.
     IF EXISTS (SELECT 1 FROM sched.worker w WHERE w.pool = in_pool AND w.worker_id = in_worker_id
-               AND w.state = 'draining' AND w.drain_reason IS NULL) AND in_reason IS NULL THEN
+               AND w.state = 'draining' AND w.is_stopping) AND in_reason IS NULL THEN
         RAISE EXCEPTION 'worker % is stopping', in_worker_id USING ERRCODE = '55000',
             HINT = 'start it again with `dbos worker`';
     END IF;

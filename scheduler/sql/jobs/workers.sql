@@ -239,7 +239,7 @@ BEGIN
     UPDATE sched.worker w SET last_seen = at_time, quiet_lease_s = NULL,
         lease_until = greatest(CASE WHEN w.quiet_lease_s IS NULL THEN w.lease_until END,
                                at_time + make_interval(secs => sync.lease_s)),
-        state = CASE WHEN in_draining THEN 'draining' ELSE w.state END
+        state = CASE WHEN in_draining THEN 'draining' ELSE w.state END, is_stopping = nullif(in_draining, false)
     WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.state IN ('ready', 'draining');
     IF NOT FOUND OR in_worker_id < oldest THEN
         RAISE EXCEPTION 'worker % is not in the pool', in_worker_id

@@ -101,6 +101,9 @@ impl Error {
     fn from_database(error: &DbError) -> Self {
         let base = match error.parsed_severity() {
             Some(Severity::Fatal | Severity::Panic) => Self::unavailable(error.message()),
+            _ if error.code().code() == sqlstate::TRANSACTION_RESOLUTION_UNKNOWN => {
+                Self::unavailable(error.message())
+            }
             _ => Self::refused(error.message()),
         };
         Self {

@@ -47,7 +47,7 @@ pub struct Table {
     pub rows: Vec<Vec<Value>>,
     /// True if rows were left out.
     pub more: bool,
-    /// The rows that were changed by statements without result columns.
+    /// The count that a statement without result columns has reported.
     pub affected: u64,
     #[serde(skip)]
     bytes: usize,

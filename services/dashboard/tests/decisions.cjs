@@ -107,10 +107,9 @@ async function theConsoleReportsWhatHasHappened(page) {
   await page.getByLabel("Allow writes").check();
   await run("begin; delete from stock; rollback;");
   await sees(result.getByRole("row", { name: "delete from stock" }), "rolled back");
-  await sees(result, "No change of rows was committed");
   await capture(page, "script");
   await run("UPDATE stock SET id = id; SELECT n AS year, n - 2000 AS age FROM generate_series(2020, 2026) n");
-  await sees(result, "Rows changed: 2.");
+  await sees(result.getByRole("row", { name: "UPDATE stock" }), "committed");
   const [file] = await Promise.all([page.waitForEvent("download"), press(result, "Download CSV")]);
   assert.match(fs.readFileSync(await file.path(), "utf8"), /2026,26\n$/);
   await press(result, "Chart");

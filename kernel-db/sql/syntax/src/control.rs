@@ -35,13 +35,17 @@ impl Kind {
     }
 }
 
-/// In lower case, and enough of them for COMMIT WORK AND NO CHAIN.
+/// In lower case unless they are quoted, and enough of them for COMMIT WORK AND NO CHAIN.
 pub fn first_words(sql: &str) -> Vec<String> {
     let (mut words, mut at) = (Vec::new(), 0);
     while at < sql.len() && words.len() < 5 {
         at = lexer::blank(sql, at).unwrap_or_else(|| {
             let end = lexer::token(sql, at);
-            words.push(sql[at..end].to_ascii_lowercase());
+            let word = &sql[at..end];
+            words.push(match word.starts_with('"') {
+                true => word.into(),
+                false => word.to_ascii_lowercase(),
+            });
             end
         });
     }

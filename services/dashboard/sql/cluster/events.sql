@@ -3,5 +3,5 @@
 SELECT at, kind, node_id, partition_id, detail FROM dbos.events
 WHERE at <= now() AND ($1::int4 IS NULL OR node_id = $1) AND ($2::int4 IS NULL OR partition_id = $2)
   AND ($3::text IS NULL OR kind = $3)
-  AND ($5::text IS NULL OR strpos(lower(detail), lower($5)) > 0)
+  AND ($5::text IS NULL OR strpos(lower(concat_ws(' ', kind, detail)), lower($5)) > 0)
 ORDER BY at DESC LIMIT 51 OFFSET $4::int8

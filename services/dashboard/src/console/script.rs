@@ -114,11 +114,9 @@ pub async fn run(client: &Client, sql: &str, limits: Limits) -> Result<(Table, V
         last = steps[index].result.take().unwrap_or_default();
         add_types(client, statements[index], &mut last).await;
     }
-    let kept = steps.iter().filter(|step| !step.is_rolled_back);
-    last.affected = kept
-        .filter_map(|step| Some(step.result.as_ref()?.affected))
-        .sum();
-    steps.retain(|_| statements.len() > 1);
+    if statements.len() == 1 {
+        last = steps.pop().and_then(|step| step.result).unwrap_or(last);
+    }
     Ok((last, steps))
 }
 
@@ -180,6 +178,11 @@ mod tests {
             ("a; b", false, "xx"),
             ("begin; a; rollback; b", true, "xx.."),
             ("a; commit; begin; b", false, "..xx"),
+            (
+                r#"savepoint "A"; a; savepoint a; rollback to "A""#,
+                true,
+                ".xx.",
+            ),
             (
                 "begin; savepoint s; a; rollback to S; b; end",
                 true,

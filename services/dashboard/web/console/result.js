@@ -181,15 +181,11 @@ function content(last) {
   const result = /** @type {ResultTable} */ (reply.value);
   const steps = script(reply.value.script);
   const affected = result.affected > 0 ? `Rows changed: ${format.count(result.affected)}.` : "";
-  if (result.columns.length === 0) {
-    const isUndone = reply.value.script.some((/** @type {Step} */ step) => step.is_rolled_back);
-    return [steps, empty(`Done. ${affected || (isUndone ? "No change of rows was committed." : "")}`)];
-  }
+  if (result.columns.length === 0) return steps === nothing ? empty(`Done. ${affected}`) : steps;
   const rest = `Only the first ${format.count(result.rows.length)} rows are shown.`;
   return [
     steps,
     session.showsChart ? chart(result) : page(last, result),
-    affected ? html`<p class="note">${affected}</p>` : nothing,
     result.more && (sent.whole || session.showsChart) ? cutShort(rest) : nothing,
   ];
 }

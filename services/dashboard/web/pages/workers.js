@@ -34,9 +34,9 @@ const LEGEND = [
  * @param {Row} row
  * @returns {View}
  */
-function drainButton({ worker_id: worker, state, drain_reason: reason }) {
+function drainButton({ worker_id: worker, state, drain_reason: reason, is_stopping: isStopping }) {
   const key = { pool: Number(pool()), worker };
-  if (state === "draining" && reason === null) return "It is stopping.";
+  if (state === "draining" && (isStopping || reason === null)) return "It is stopping.";
   if (state === "draining")
     return html`${actionButton("Resume", { action: "resume_worker", ...key, reason })}
       <p class="muted">${format.printable(reason)}</p>`;

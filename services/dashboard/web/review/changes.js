@@ -78,7 +78,7 @@ export function rowPanels(review) {
       numberColumn("Inserted", "inserted"),
       numberColumn("Updated", "updated"),
       numberColumn("Deleted", "deleted"),
-      { title: "Action", cell: (row) => (row.is_partial ? nothing : revertButton(review, row.table_name)) },
+      { title: "Action", cell: (row) => (row.is_revertible ? revertButton(review, row.table_name) : nothing) },
     ],
     empty: empty("No row has changed."),
   });

@@ -19,7 +19,7 @@ const SHORT_CHARACTERS = 60;
  */
 function value({ is_changed: isChanged, texts }, side) {
   const entry = texts[side];
-  if (!entry) return html`<span class="muted">no row</span>`;
+  if (!entry) return html`<span class="muted">missing</span>`;
   const [text, isCut] = entry;
   const shown = text === null ? html`<i>NULL</i>` : format.printable(text);
   const mark = isCut ? html` <span class="badge warn">cut short</span>` : nothing;

@@ -5,7 +5,7 @@ import { changed, param } from "../route.js";
 import { query, redraw } from "../store.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, positionName } from "../ui/table.js";
-import { code, empty } from "../ui/widgets.js";
+import { code, empty, withCode } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { comparison } from "./columns.js";
 import { branchButton } from "./state.js";
@@ -29,8 +29,7 @@ export function conflictCount({ name }) {
  * @param {Row} conflict
  * @returns {View}
  */
-function sideChoice({ sides }, { path, table_name: table, key }) {
-  if (key === null) return nothing;
+function sideChoice({ sides }, { path, table_name: table }) {
   const part = path ?? table;
   const button = (/** @type {"branch" | "trunk"} */ side) => {
     const toggle = () => {
@@ -38,7 +37,7 @@ function sideChoice({ sides }, { path, table_name: table, key }) {
       else sides.set(part, side);
       redraw();
     };
-    const title = path === null ? "For all conflicts of this table" : nothing;
+    const title = path === null ? "For all conflicts of the tables with this name" : nothing;
     return html`<button aria-pressed=${sides.get(part) === side} title=${title} @click=${toggle}>
       Keep ${side}
     </button>`;
@@ -116,29 +115,31 @@ function textsPanel({ name, version }, digest) {
  */
 export function conflictPanels(review) {
   const count = conflictCount(review);
-  const { conflicts, digest } = count.rows?.[0] ?? {};
+  const { conflicts, digest, has_sides: hasSides } = count.rows?.[0] ?? {};
   const none = empty("The trunk has changed nothing that the branch has changed.");
   if (!conflicts) return panel("Conflicts", count, () => none);
   const position = positionName("branches/conflicts");
-  const versions = (/** @type {Row} */ { path, user_name: owner, columns }) =>
-    path === null
-      ? comparison(columns, TITLES)
-      : html`<a href=${changed({ conflict: path, owner, [position]: param(position) })}>Show the three texts</a>`;
+  const versions = (/** @type {Row} */ { key, path, user_name: owner, columns }) => {
+    if (key === null)
+      return withCode(`No side can be taken. Undo the change with \`dbos sql --branch ${review.name}\`, or repeat it in a new branch.`);
+    const address = changed({ conflict: path, owner, [position]: param(position) });
+    return [comparison(columns, TITLES), path === null ? nothing : html`<a href=${address}>Show the three texts</a>`];
+  };
   const list = listPanel("Conflicts", {
     query: "branches/conflicts",
     params: (offset) => [review.name, offset],
     options: { presentOnly: true, version: review.version + digest },
-    tools: resolveButtons(review, digest),
+    tools: hasSides ? resolveButtons(review, digest) : nothing,
     columns: [
       {
         title: "Table or file",
         cell: (row) =>
-          html`<p>${format.printable(row.path === null ? row.table_name : `${row.path} of ${row.user_name}`)}</p>
+          html`<p>${format.printable(row.path === null ? `${row.table_name} in ${row.database_name}` : `${row.path} of ${row.user_name}`)}</p>
             ${row.path === null && row.key !== null ? code(row.key) : nothing}
             <p class="muted">${format.printable(row.reason)}</p>`,
       },
       { title: "Versions", kind: "text", cell: versions },
-      { title: "Choice", cell: (row) => sideChoice(review, row) },
+      { title: "Choice", cell: (row) => (hasSides ? sideChoice(review, row) : nothing) },
     ],
     empty: none,
   });

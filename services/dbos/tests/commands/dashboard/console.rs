@@ -98,7 +98,7 @@ fn check_console(dashboard: &Dashboard) {
     assert_eq!(dashboard.post("console", update).ok()["affected"], 2);
     let script = write("SELECT count(*) FROM t; UPDATE t SET v = v WHERE k < 4").ok();
     assert_eq!(
-        (&script["rows"], &script["affected"]),
+        (&script["rows"], &script["script"][1]["result"]["affected"]),
         (&json!([["450"]]), &json!(3))
     );
     check_scripts(dashboard);

@@ -2,10 +2,12 @@
 
 use std::process::{Child, Stdio};
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use testkit::{Home, wait_until};
 
 use super::{BINARY, Dashboard, up};
+use crate::backup::faults::Running;
 
 /// The panels that only these tests give data.
 pub const PANELS: [&str; 6] = [
@@ -202,7 +204,6 @@ fn services_workers_and_dead_letters_are_looked_after(home: &Home, dashboard: &D
 fn a_drained_worker_and_a_stopping_one_are_named_as_such() {
     let home = Home::new();
     let dashboard = up(&home, "1");
-    let sql = |sql: &str| home.output(&["sql", "--csv", "-c", sql]);
     let job = home.dbos(&["job", "submit", "--array", "0-1", "--", "printf", "out"]);
     home.dbos(&["job", "wait", job.trim()]);
     let output = json!({"kind": "output", "pool": 0, "job": 1});
@@ -214,13 +215,16 @@ fn a_drained_worker_and_a_stopping_one_are_named_as_such() {
     let job = home.dbos(&["job", "submit", "--", "true"]);
     let why = dashboard.panel("jobs/why", json!({"params": ["0", job.trim()]}));
     assert_eq!(why[0]["explanation"], "the workers that fit are draining");
-    // A worker that has got SIGTERM drains without a reason.
-    sql("UPDATE sched.worker SET drain_reason = NULL");
-    assert!(
-        sql("SELECT sched.drain(0, 1, NULL)")
-            .stderr
-            .contains("worker 1 is stopping")
-    );
+
+    let worker = Running(home.command(&["worker", "--pool", "5"]).spawn().unwrap());
+    home.dbos(&["job", "submit", "--pool", "5", "--", "sleep", "600"]);
+    let params = json!(["5", "1", "0"]);
+    row(&dashboard, "workers/list", params.clone(), "tasks", "1");
+    home.dbos(&["sql", "-c", "SELECT sched.drain(5, 1, 'repair')"]);
+    worker.signal(Signal::TERM);
+    row(&dashboard, "workers/list", params, "is_stopping", "true");
+    let resume = json!({"action": "resume_worker", "pool": 5, "worker": 1, "reason": "repair"});
+    dashboard.post("actions", resume).fails(422, "is stopping");
 }
 
 #[test]

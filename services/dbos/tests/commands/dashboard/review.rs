@@ -105,6 +105,10 @@ fn conflicts_are_shown_and_resolved() {
     let refused = review.press(&seen, json!({"change": "merge"}));
     refused.fails(422, "/menu of dbos: the trunk has changed it");
 
+    let file = &review.panel("conflicts", json!(["b", "0", "menu"]))[0];
+    let attributes: Value = file["columns"].as_str().unwrap().parse().unwrap();
+    let sizes = json!([["15", false], ["16", false], ["16", false]]);
+    assert_eq!(attributes[0]["texts"], sizes);
     let mut lines = review.panel("file_sides", json!(["b", "dbos", "/menu"]));
     assert_eq!(lines.len(), 9);
     lines.retain(|line| line["is_changed"] == true);
@@ -133,4 +137,37 @@ fn conflicts_are_shown_and_resolved() {
         review.home.dbos(&["fs", "cat", "/menu"]),
         "salad\nfish\nfruit\n"
     );
+}
+
+#[test]
+fn each_contested_row_has_a_conflict_and_a_definition_has_no_side() {
+    let review = Review::new();
+    review.sql(&[], "CREATE DATABASE other");
+    let databases = [["--database", "dbos"], ["--database", "other"]];
+    for database in &databases {
+        let tables = "CREATE TABLE keyed (k int PRIMARY KEY, v int); INSERT INTO keyed VALUES (1, 0); \
+                      CREATE TABLE bare (v int); INSERT INTO bare VALUES (0), (0)";
+        review.sql(database, tables);
+    }
+    review.press(&review.look(), json!({"change": "drop"})).ok();
+    review.home.dbos(&["branch", "create", "b"]);
+    for database in &databases {
+        let update = |v| format!("UPDATE keyed SET v = {v}; UPDATE bare SET v = {v}");
+        review.sql(&[database, BRANCH].concat(), &update(1));
+        review.sql(database, &update(2));
+    }
+    let count = || review.panel("conflict_count", json!(["b"])).remove(0);
+    assert_eq!(count()["conflicts"], 6);
+    assert_eq!(count()["has_sides"], true);
+
+    review.sql(
+        BRANCH,
+        "UPDATE price SET cents = 1; ALTER TABLE stock ADD n int; UPDATE stock SET n = 1",
+    );
+    review.sql(&[], "ALTER TABLE stock ADD n text");
+    assert_eq!(count()["has_sides"], false);
+    let mut tables = review.panel("tables", json!(["b", "0"]));
+    tables.retain(|table| table["is_revertible"] == true);
+    assert_eq!(tables.len(), 1, "{tables:?}");
+    assert_eq!(tables[0]["table_name"], "public.price");
 }

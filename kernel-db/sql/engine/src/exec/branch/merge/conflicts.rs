@@ -27,14 +27,16 @@ pub struct Conflict {
     pub reason: String,
     /// The row in the base, in the branch and on the trunk. Only [`Goal::List`] fills them in.
     pub rows: [Value; 3],
+    /// Tells equal rows of a table without a primary key apart. It is empty without `key`.
+    row_id: String,
 }
 
 pub(super) struct Conflicts {
     pub count: u64,
     listed: Vec<Conflict>,
     listed_max: usize,
-    /// The table, the key and the reason of each.
-    seen: HashSet<(String, Option<String>, String)>,
+    /// The database, the table, the key, the row id and the reason of each.
+    seen: HashSet<[String; 5]>,
     bytes: u64,
     /// See [`Merge::shown`].
     catalog: OnceCell<Arc<Catalog>>,
@@ -72,10 +74,13 @@ impl Conflicts {
     }
 
     fn add(&mut self, conflict: Conflict) {
-        let Conflict {
-            table, key, reason, ..
-        } = &conflict;
-        let identity = (table.clone(), key.clone(), reason.clone());
+        let identity = [
+            conflict.database.clone(),
+            conflict.table.clone(),
+            conflict.key.clone().unwrap_or_default(),
+            conflict.row_id.clone(),
+            conflict.reason.clone(),
+        ];
         if self.seen.contains(&identity) {
             return;
         }
@@ -129,10 +134,14 @@ impl Merge {
             self.may_read(table) && (subject.is_own || !catalog.is_restricted(self.role, table));
         let key_of =
             |row: &[Value]| key_json(table, &with_current_names(&catalog, table, row.to_vec())?);
+        let row = subject.row.filter(|_| is_visible);
+        let hidden = row.filter(|_| table.hidden_row_id);
+        let hidden = hidden.and_then(|row| row.get(table.visible_columns().len()));
         Ok(Conflict {
             database: self.database_of(table.meta.parent),
             table: qualified(&table.schema, &table.name),
-            key: subject.row.filter(|_| is_visible).map(key_of).transpose()?,
+            key: row.map(key_of).transpose()?,
+            row_id: hidden.map(|id| format!("{id:?}")).unwrap_or_default(),
             reason: reason.to_owned(),
             rows: [Value::Null, Value::Null, Value::Null],
         })
@@ -233,6 +242,7 @@ impl Merge {
             database,
             table,
             key: None,
+            row_id: String::new(),
             reason,
             rows: [Value::Null, Value::Null, Value::Null],
         });
