@@ -56,7 +56,13 @@ fn a_node_with_a_damaged_log_stays_down_until_it_is_replaced() {
     assert_eq!(config["history_window_s"].as_integer(), Some(77));
     site.run("up --no-dashboard");
     site.run("cluster kill 2");
-    site.sql("default", "INSERT INTO u VALUES ('d')");
+    // A stall of one remaining node leaves the outcome unknown, so the statement may be repeated.
+    let insert = [
+        "sql",
+        "-c",
+        "INSERT INTO u SELECT 'd' FROM u HAVING count(*) = 4",
+    ];
+    testkit::wait_until("a write", || site.0.output(&insert).code == Some(0));
     assert_eq!(site.value("default", ROWS), 5);
 }
 

@@ -114,8 +114,12 @@ fn the_services_continue_in_a_restored_cluster() {
     ]);
     site.sql(
         "default",
-        "CREATE TABLE watched (id int PRIMARY KEY) WITH (dbos.provenance = 'write_data');
-         SELECT provenance.add_alert('written', $$SELECT at, table_name AS subject, 1 AS amount
+        "CREATE TABLE watched (id int PRIMARY KEY) WITH (dbos.provenance = 'write_data')",
+    );
+    // Alone, it waits for the worker that evaluates the alerts, and cannot conflict with it.
+    site.sql(
+        "default",
+        "SELECT provenance.add_alert('written', $$SELECT at, table_name AS subject, 1 AS amount
                                                   FROM events WHERE table_name = 'public.watched'$$)",
     );
     site.run("backup create b --pace 100");
