@@ -48,7 +48,7 @@ fn every_client_of_a_task_names_its_job() {
                  WHERE table_name = 'public.note' ORDER BY 1";
     let expected = [
         "command,0/1",
-        "inner -c lock_timeout=7s -c dbos.job=0/2,0/2",
+        "inner -c lock_timeout=7s -c dbos.job=0/2 -c dbos_task.index=0,0/2",
         "no env,0/3",
         "no task,none",
         "psql 7s,0/1",

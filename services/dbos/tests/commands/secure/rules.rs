@@ -35,7 +35,7 @@ fn a_cluster_with_data_becomes_secure_and_keeps_its_rules() {
     run(&home, "task submit --wait 60s true");
     assert!(run(&home, "fs ls /").contains("old"));
     let others = "SELECT string_agg(DISTINCT usename::text, ' ') FROM pg_stat_activity \
-        WHERE application_name = 'dbos'";
+        WHERE application_name ~ '^dbos($| worker)'";
     wait_until("only the worker is connected", || {
         sql(&home, others) == "dbos_cluster_worker"
     });
