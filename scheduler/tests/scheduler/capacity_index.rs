@@ -12,8 +12,12 @@ const WORKERS: &str = "INSERT INTO worker (p_key, worker_id, capacity, slots) \
 
 /// The schema before the index, with `policy` as `sched_least_loaded`.
 async fn install_earlier(client: &Client, policy: &str) {
+    // The comments name later columns.
+    let mut procedures = scheduler::SERVICE.procedures.to_vec();
+    procedures.retain(|(file, _)| !file.ends_with("comments.sql"));
     let earlier = Service {
         migrations: &scheduler::SERVICE.migrations[..5],
+        procedures: procedures.leak(),
         ..scheduler::SERVICE
     };
     earlier.migrate(client).await.unwrap();

@@ -51,7 +51,7 @@ fn services_procedures_stay_in_the_partition_of_their_first_argument() {
         let mut paths: Vec<_> = std::fs::read_dir(folder)
             .unwrap()
             .map(|e| e.unwrap().path())
-            .filter(|path| path.is_file())
+            .filter(|path| path.is_file() && !path.ends_with("comments.sql"))
             .collect();
         // The schema comes first; functions may call those of earlier files.
         paths.sort_by_key(|p| (!p.ends_with("schema.sql"), p.clone()));
