@@ -4,6 +4,8 @@ use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::{Goal, Merge, sees_all};
 use crate::catalog::{Catalog, Object, Privileges, Table};
 use crate::exec::branch::{
@@ -27,16 +29,16 @@ pub struct Conflict {
     pub reason: String,
     /// The row in the base, in the branch and on the trunk. Only [`Goal::List`] fills them in.
     pub rows: [Value; 3],
-    /// Tells equal rows of a table without a primary key apart. It is empty without `key`.
-    row_id: String,
+    /// In a table without a primary key, the stored row, whose hidden id tells equal rows apart.
+    stored: Option<Bytes>,
 }
 
 pub(super) struct Conflicts {
     pub count: u64,
     listed: Vec<Conflict>,
     listed_max: usize,
-    /// The database, the table, the key, the row id and the reason of each.
-    seen: HashSet<[String; 5]>,
+    /// The database, the table, the key and the reason of each, and its stored row.
+    seen: HashSet<([String; 4], Option<Bytes>)>,
     bytes: u64,
     /// See [`Merge::shown`].
     catalog: OnceCell<Arc<Catalog>>,
@@ -74,13 +76,13 @@ impl Conflicts {
     }
 
     fn add(&mut self, conflict: Conflict) {
-        let identity = [
+        let texts = [
             conflict.database.clone(),
             conflict.table.clone(),
             conflict.key.clone().unwrap_or_default(),
-            conflict.row_id.clone(),
             conflict.reason.clone(),
         ];
+        let identity = (texts, conflict.stored.clone());
         if self.seen.contains(&identity) {
             return;
         }
@@ -135,13 +137,14 @@ impl Merge {
         let key_of =
             |row: &[Value]| key_json(table, &with_current_names(&catalog, table, row.to_vec())?);
         let row = subject.row.filter(|_| is_visible);
-        let hidden = row.filter(|_| table.hidden_row_id);
-        let hidden = hidden.and_then(|row| row.get(table.visible_columns().len()));
+        let keyless = row.filter(|_| table.hidden_row_id);
         Ok(Conflict {
             database: self.database_of(table.meta.parent),
             table: qualified(&table.schema, &table.name),
             key: row.map(key_of).transpose()?,
-            row_id: hidden.map(|id| format!("{id:?}")).unwrap_or_default(),
+            stored: keyless
+                .map(|row| writer::row_value(table, row))
+                .transpose()?,
             reason: reason.to_owned(),
             rows: [Value::Null, Value::Null, Value::Null],
         })
@@ -242,7 +245,7 @@ impl Merge {
             database,
             table,
             key: None,
-            row_id: String::new(),
+            stored: None,
             reason,
             rows: [Value::Null, Value::Null, Value::Null],
         });
