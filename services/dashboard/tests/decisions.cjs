@@ -178,7 +178,7 @@ async function aPageTellsWhatTheCommandTells(page) {
   for (const name of ["Stores", "Restorable times", "Backups"]) await sees(region(page, name), /^damaged$/);
   await capture(page, "damaged-backup");
 
-  dbos("job", "submit", "--hold", "--job-name", "training", "--gpus", "2", "--", "true");
+  dbos("job", "submit", "--hold", "--job-name", "training", "--resource", "gpu=2", "--", "true");
   await page.goto(address("jobs", { "find.jobs-queue": "training" }));
   await sees(region(page, "Queue"), "dbos job release");
   await sees(region(page, "Queue"), "gpu=2");
