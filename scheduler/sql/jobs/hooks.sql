@@ -85,7 +85,7 @@ BEGIN
 END
 $$;
 
--- The pause starts anew, so the calls that were claimed with this one go first.
+-- A worker records the error and postpones this call, so that the other calls of its claim run first.
 CREATE OR REPLACE FUNCTION sched.note_hook_error(
     in_pool int4, in_name text, in_job_id int8, in_task_index int8, in_attempt int4, in_error text)
 RETURNS void LANGUAGE plpgsql AS $$

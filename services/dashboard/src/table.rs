@@ -93,7 +93,8 @@ pub fn columns(statement: &Statement) -> Vec<Column> {
 }
 
 pub fn check_parameters(statement: &Statement, params: &[Option<String>]) -> Result<()> {
-    let (needed, given) = (statement.params().len(), params.len());
+    let needed = statement.params().len();
+    let given = params.len();
     if needed != given {
         return Err(Error::refused(format!(
             "the query has {needed} parameters, but {given} were given"

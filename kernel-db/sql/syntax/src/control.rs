@@ -37,7 +37,8 @@ impl Kind {
 
 /// In lower case unless they are quoted, and enough of them for COMMIT WORK AND NO CHAIN.
 pub fn first_words(sql: &str) -> Vec<String> {
-    let (mut words, mut at) = (Vec::new(), 0);
+    let mut words = Vec::new();
+    let mut at = 0;
     while at < sql.len() && words.len() < 5 {
         at = lexer::blank(sql, at).unwrap_or_else(|| {
             let end = lexer::token(sql, at);
