@@ -78,6 +78,16 @@ impl Model {
         self.site.rows(&format!("sql {flag} -c \"{sql}\""))
     }
 
+    /// Repeats a write whose leader has changed during its commit. That follows the restart of a node.
+    fn apply(&self, flag: &str, sql: &str) {
+        wait_until("a write has a known outcome", || {
+            let ended = self.site.run(&format!("sql {flag} -c \"{sql}\""));
+            let is_unknown = ended.stderr.contains("(08007)");
+            assert!(ended.code == Some(0) || is_unknown, "{sql}: {ended:?}");
+            !is_unknown
+        });
+    }
+
     fn write(&mut self, value: u64) {
         let side = (self.random)(3) as usize;
         let flag = NAMES
@@ -91,7 +101,8 @@ impl Model {
             4..=8 => format!("file {path}"),
             9 => format!("table t{number}"),
             _ => {
-                self.sql(&flag, "SELECT mq.send('q', 'm')");
+                let send = format!("SELECT mq.send('q', 'm', in_dedup_key => '{value}')");
+                self.apply(&flag, &send);
                 return self
                     .branches
                     .get_mut(side)
@@ -114,7 +125,7 @@ impl Model {
                         .ok(&format!("fs put --force {flag} content {path}")),
                 );
             }
-            (9, true) => format!("DROP TABLE made.t{number}"),
+            (9, true) => format!("DROP TABLE IF EXISTS made.t{number}"),
             (9, false) => format!(
                 "DROP TABLE IF EXISTS made.t{number}; CREATE TABLE made.t{number} AS SELECT 1 AS v{value}"
             ),
@@ -123,7 +134,7 @@ impl Model {
                 "INSERT INTO r VALUES ({number}, {value}) ON CONFLICT (id) DO UPDATE SET v = {value}"
             ),
         };
-        self.site.ok(&format!("sql {flag} -c \"{sql}\""));
+        self.apply(&flag, &sql);
     }
 
     fn stamp(&self, name: &str) -> Vec<serde_json::Value> {
