@@ -24,8 +24,8 @@ pub struct Point {
     pub load: Option<Load>,
     /// The only system that may be running during a run. Without it, the others stay up.
     pub alone: Option<System>,
-    /// Runs once however many repeats there are, because it takes minutes.
-    pub once: bool,
+    /// A point that takes long has fewer runs than the report has repeats.
+    pub runs_max: u32,
     /// No check needs it, so the default report and the group `published` leave it out.
     pub is_detail: bool,
     /// The expected time of one run.
@@ -41,14 +41,18 @@ impl Point {
             action,
             load: None,
             alone: None,
-            once: false,
+            runs_max: u32::MAX,
             is_detail: false,
             planned: Duration::ZERO,
         }
     }
 
     pub fn once(self) -> Self {
-        Self { once: true, ..self }
+        self.at_most(1)
+    }
+
+    pub fn at_most(self, runs_max: u32) -> Self {
+        Self { runs_max, ..self }
     }
 
     pub fn detail_if(self, is_detail: bool) -> Self {
@@ -66,7 +70,7 @@ impl Point {
 
     /// The number of its runs.
     pub fn runs(&self, repeats: u32) -> u32 {
-        if self.once { repeats.min(1) } else { repeats }
+        repeats.min(self.runs_max)
     }
 
     pub fn is_of_base(&self) -> bool {

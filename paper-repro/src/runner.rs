@@ -13,6 +13,7 @@ use hdrhistogram::serialization::{Serializer, V2Serializer};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::action::Outcome;
+use crate::figures::Figure;
 use crate::plan::{Experiment, Point};
 use crate::quiet::Quiet;
 use crate::record::{Journal, Record, Row, Status};
@@ -90,7 +91,7 @@ pub fn run(
             if extent.apart {
                 settle(point, systems, &mut quiet);
             }
-            let (mut record, histogram) = run_point(experiment.name(), point, repeat, systems);
+            let (mut record, histogram) = run_point(experiment.figure, point, repeat, systems);
             record.seconds = start.elapsed().as_secs_f64();
             if STOP.load(Ordering::SeqCst) && record.status != Status::Ok {
                 continue;
@@ -177,13 +178,13 @@ fn settle(point: &Point, systems: &mut Systems, quiet: &mut Quiet) {
 }
 
 fn run_point(
-    experiment: &str,
+    figure: &Figure,
     point: &Point,
     repeat: u32,
     systems: &mut Systems,
 ) -> (Record, Option<Histogram<u64>>) {
     let mut record = Record {
-        experiment: experiment.into(),
+        experiment: figure.name.into(),
         series: point.series.clone(),
         x: point.x,
         label: point.label.clone(),
@@ -222,8 +223,9 @@ fn run_point(
             record.errors = errors;
             let timed = latency.is_some() || rows.iter().any(|row| row.latency.is_some());
             histogram = latency;
-            // What has no latencies, such as lines of SQL, does not wait for the disk.
-            if let Some((before, row)) = before.filter(|_| timed).zip(rows.first_mut()) {
+            // A count of lines, for example, does not depend on the disk.
+            let before = before.filter(|_| timed || figure.is_durable);
+            if let Some((before, row)) = before.zip(rows.first_mut()) {
                 let after = disk(systems);
                 row.fdatasync = after.map(|after| (before.p50, after.p50));
                 row.fdatasync_p99 = after.map(|after| (before.p99, after.p99));

@@ -86,7 +86,7 @@ pub mod tests {
         assert_eq!(left(half, 2), (1, 4), "half a repeat");
         assert_eq!(left(Vec::new(), 5), (10, 10), "no repeat at all");
         let mut once = experiment();
-        once.points[0].once = true;
+        once.points[0].runs_max = 1;
         assert_eq!(
             missing(&once, &results(good()), 5),
             (4, 6),

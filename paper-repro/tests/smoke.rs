@@ -153,7 +153,7 @@ fn the_analytics_figure_has_both_workloads_on_three_systems() {
     ] {
         let row = page.lines().find(|line| line.starts_with(row));
         assert!(
-            row.is_some_and(|row| row.matches('×').count() == 2),
+            row.is_some_and(|row| row.matches('×').count() == 2 && row.matches('(').count() == 3),
             "{page}"
         );
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bench::analytics::{Options, QUESTIONS, Report, Workload};
 
 use super::data::{Data, bars, lowest};
-use super::view::{cell, times};
+use super::view::{pair, times};
 use super::{BEYOND, Figure, Part, Plan, Table, View, number, ranged, runs};
 use crate::action::{Outcome, block_on};
 use crate::plan::Point;
@@ -26,6 +26,8 @@ pub const DUCKDB: &str = "DuckDB";
 const PEERS: [&str; 2] = [POSTGRES, DUCKDB];
 /// PostgreSQL has no such limit. The default of 30 s can end a `CREATE INDEX` on a busy machine.
 const STATEMENT_TIMEOUT_MS: u32 = 600_000;
+/// A query's first execution after the load. The later runs of a figure find the caches warm.
+pub const FIRST: &str = "first_ms";
 const TPCH_QUERIES: usize = 22;
 /// Categories of one panel, at most.
 const PANEL_SIZE: usize = 12;
@@ -179,18 +181,23 @@ impl Shared {
 
     fn queries(&self, systems: &mut Systems, system: &System) -> anyhow::Result<Outcome> {
         let report = self.run(systems, system, false)?;
-        if report.load.load_s > 0.0 {
+        let has_loaded = report.load.load_s > 0.0;
+        if has_loaded {
             // The next system must not share the processors with this one's compactions.
             runs::settle(self.scale, systems, runs::SETTLE_LOADED)?;
         }
         let medians = report.queries.iter().map(|query| query.median_ms);
         let xs = (0..).map(|at| self.suite.x() + f64::from(at));
         let values = xs.zip(medians.chain([report.geometric_mean_ms]));
-        Ok(runs::outcome(
-            report.rows.into(),
-            values,
-            &report.target_version,
-        ))
+        let mut outcome = runs::outcome(report.rows.into(), values, &report.target_version);
+        if has_loaded {
+            let firsts = report.queries.iter().map(|query| query.first_ms);
+            let firsts = firsts.chain([report.first_geometric_mean_ms]);
+            for (row, ms) in outcome.rows.iter_mut().zip(firsts) {
+                row.measures = vec![(FIRST.into(), ms)];
+            }
+        }
+        Ok(outcome)
     }
 
     fn load(&self, systems: &mut Systems, system: &System) -> anyhow::Result<Outcome> {
@@ -313,7 +320,10 @@ fn table(data: &Data<'_>, suites: &[Suite]) -> Table {
         for (at, name) in suite.queries().into_iter().chain([mean]).enumerate() {
             let x = suite.x() + at as f64;
             let mut row = vec![name];
-            row.extend([DBOS, POSTGRES, DUCKDB].map(|series| cell(data.value((series, x)))));
+            row.extend([DBOS, POSTGRES, DUCKDB].map(|series| {
+                let first = data.get((series, x), Metric::Named(FIRST));
+                pair(data.value((series, x)), first)
+            }));
             row.extend(
                 PEERS.map(|peer| {
                     speed(data, peer, x).map_or("–".into(), |ratio| ranged(ratio, "×"))
@@ -344,11 +354,32 @@ fn sentence(data: &Data<'_>, suite: Suite) -> Option<String> {
     ))
 }
 
+fn first_executions(data: &Data<'_>, suites: &[Suite]) -> Option<String> {
+    let mut text = String::from(
+        "The times in parentheses are those of each query's first execution after the load.",
+    );
+    for suite in suites {
+        let x = suite.mean();
+        let speed = |peer| times(data.ratio_of(Metric::Named(FIRST), (peer, x), (DBOS, x)));
+        text += &format!(
+            " {}: they run at {} PostgreSQL's speed and {} DuckDB's.",
+            suite.label(),
+            speed(POSTGRES)?,
+            speed(DUCKDB)?
+        );
+    }
+    Some(text)
+}
+
 fn view(data: &Data<'_>, suites: &[Suite]) -> View {
     let sentences: Option<Vec<String>> =
         suites.iter().map(|suite| sentence(data, *suite)).collect();
+    let summary = sentences.map(|mut sentences| {
+        sentences.extend(first_executions(data, suites));
+        sentences.join(" ")
+    });
     View {
-        summary: sentences.map(|sentences| sentences.join(" ")),
+        summary,
         panels: suites
             .iter()
             .flat_map(|suite| panels(data, *suite))

@@ -20,6 +20,7 @@ pub const FIGURE: Figure = Figure {
     differ: "xargs records nothing and survives nothing. It shows how fast this machine starts \
              processes.",
     unit: "tasks/s",
+    is_durable: true,
     plan,
     view: |data| chart::cases(data, &[[DBOS, XARGS]]),
     ..BEYOND

@@ -5,9 +5,9 @@
 //! a table. A view reads nothing but the records, so the published CSV files are enough to render
 //! it again. "The paper" is PVLDB 15(1), and "CIDR" is the paper of CIDR 2022.
 //!
-//! The paper's figures, the costs but the three that take the longest, and those in [`COMPARED`] are
-//! published. Together they must run within 90 minutes, so a new one replaces another. Add a figure
-//! only for a claim that a paper or the manual makes.
+//! The paper's figures and those in [`COMPARED`] and [`PUBLISHED_COSTS`] are published. Together they
+//! must run within 90 minutes, so a new one replaces another. Add a figure only for a claim that a
+//! paper or the manual makes.
 //!
 //! To add a figure, build its points with [`runs`], take a view from [`chart`] or write one, and
 //! list it in [`ALL`]. A point may run the load generator or any program, and may give any value,
@@ -74,8 +74,9 @@ use crate::scale::Scale;
 pub const PUBLISHED: &str = "published";
 
 /// The figures of the report's second page, in its order.
-pub const COMPARED: [&str; 12] = [
+pub const COMPARED: [&str; 13] = [
     everyday::FIGURE.name,
+    large_statements::FIGURE.name,
     durability::FIGURE.name,
     failover::FIGURE.name,
     jobs::FIGURE.name,
@@ -87,6 +88,17 @@ pub const COMPARED: [&str; 12] = [
     analytics::FIGURE.name,
     code_size::FIGURE.name,
     model::FIGURE.name,
+];
+
+/// The other costs are within the noise of their runs, or take too long to measure.
+const PUBLISHED_COSTS: [&str; 7] = [
+    costs::PROVENANCE.name,
+    costs::BACKUP.name,
+    costs::REPARTITION.name,
+    costs::OLD_VERSIONS.name,
+    tenants::FAIRNESS.name,
+    tenants::SANDBOX.name,
+    branches::STATEMENT_COST.name,
 ];
 
 /// The kind of a figure, and its group for ONLY=.
@@ -132,6 +144,8 @@ pub struct Figure {
     pub profiled: Option<(&'static str, f64)>,
     /// A report may be published without it: it needs rights or programs that `make repro` lacks.
     pub optional: bool,
+    /// Its runs wait for the disk, so they record the time of a sync even if they have no latencies.
+    pub is_durable: bool,
     pub plan: fn(Scale) -> Plan,
     pub view: fn(&Data<'_>) -> View,
 }
@@ -168,6 +182,7 @@ const BEYOND: Figure = Figure {
     unit: "tasks/s",
     profiled: None,
     optional: false,
+    is_durable: false,
     plan: |_| Plan::new("", Vec::new(), 0),
     view: |_| View::default(),
 };
@@ -190,6 +205,7 @@ pub const ALL: [&Figure; 70] = [
     &metadata::CREATE_DELETE,
     &metadata::AGGREGATE,
     &everyday::FIGURE,
+    &large_statements::FIGURE,
     &durability::FIGURE,
     &failover::FIGURE,
     &services::TRANSFERS,
@@ -217,7 +233,6 @@ pub const ALL: [&Figure; 70] = [
     &loads::POINT_READS,
     &tpcb::FIGURE,
     &search::FIGURE,
-    &large_statements::FIGURE,
     &migrations::FIGURE,
     &workflows_go::FIGURE,
     &loads::MESSAGE_PATTERNS,
@@ -261,16 +276,7 @@ impl Figure {
     pub fn is_published(&self) -> bool {
         match self.part {
             Part::Paper(_) => true,
-            Part::Cost => {
-                // The first three take too long. The figure `everyday` shows what the last one does.
-                let left_out = [
-                    &costs::AGE,
-                    &services::WORKFLOW_HISTORY,
-                    &dashboard::OPEN_PAGE,
-                    &branches::ATOMIC_COST,
-                ];
-                left_out.iter().all(|figure| figure.name != self.name)
-            }
+            Part::Cost => PUBLISHED_COSTS.contains(&self.name),
             _ => COMPARED.contains(&self.name),
         }
     }

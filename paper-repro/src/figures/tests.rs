@@ -380,6 +380,26 @@ fn analytical_speed_is_the_peers_time_divided_by_ours() {
 }
 
 #[test]
+fn a_first_execution_stands_beside_the_warm_one() {
+    let mut runs = records(&analytics::FIGURE, |_, _| (10.0, 1));
+    for run in runs.iter_mut().filter(|run| run.repeat == 1) {
+        let ms = match run.series.as_str() {
+            analytics::DBOS => 80.0,
+            analytics::POSTGRES => 160.0,
+            _ => 20.0,
+        };
+        for row in &mut run.rows {
+            row.measures = vec![(analytics::FIRST.into(), ms)];
+        }
+    }
+    let view = view_of(&analytics::FIGURE, &results(runs));
+    let first = "Cookbook: they run at 2 × PostgreSQL's speed and 0.25 × DuckDB's.";
+    assert!(summary(&view).ends_with(first), "{}", summary(&view));
+    let rows = view.table.unwrap().rows;
+    assert_eq!(rows[0][..4], ["Q1", "10 (80)", "10 (160)", "10 (20)"]);
+}
+
+#[test]
 fn the_mount_is_compared_with_the_faster_peer_of_each_measure() {
     let view = view(&mount_peers::PEERS, |series, x| match (series, x) {
         (mount_peers::MOOSEFS, 1.0 | 9.0) | (mount_peers::SEAWEEDFS, 2.0) => (200.0, 1),

@@ -152,3 +152,11 @@ pub fn span(ratios: impl IntoIterator<Item = Option<Spread>> + Clone) -> Option<
 pub fn cell(value: Option<Spread>) -> String {
     value.map_or("–".into(), |value| rounded(value.median))
 }
+
+/// A table cell with a median, and another one in parentheses.
+pub fn pair(value: Option<Spread>, other: Option<Spread>) -> String {
+    match other {
+        Some(_) => format!("{} ({})", cell(value), cell(other)),
+        None => cell(value),
+    }
+}

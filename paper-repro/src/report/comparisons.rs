@@ -3,15 +3,17 @@
 //! The report of a local run also shows the figures that are not published, after the others.
 
 use super::markdown::{Page, anchor};
-use super::{COMPARISONS, DETAILS, Parts, SUMMARY, Shown};
+use super::{COMPARISONS, DETAILS, Parts, SUMMARY, Shown, sync_time};
 use crate::figures::{COMPARED, Part, Table};
 
-const CONDITIONS: [&str; 3] = [
+const CONDITIONS: [&str; 4] = [
     "Clients and servers share the cores and one disk. DBOS has one node unless a setup names more.",
     "With “fsync”, or on a durable node, every commit is on disk before its reply. With “memory”, \
      replies do not wait for the disk. Calls “in flight” are sent but not yet answered.",
     "The systems run in turns. A ratio is the median of these pairs of runs, with their range in \
      brackets. Above 1, DBOS is faster.",
+    "The ratios of durable loads depend on how long the disk takes to sync, so each such figure \
+     states that time. It is the median of an fdatasync after 4 KiB, before and after each run.",
 ];
 
 /// `shown` has all figures but the paper's.
@@ -45,6 +47,9 @@ pub fn page(parts: &Parts<'_>, shown: &[&Shown<'_>]) -> Page {
 fn section(page: &mut Page, shown: &Shown<'_>) {
     page.heading(shown.figure.title);
     page.paragraph(format!("{} {}", shown.experiment.ours, shown.figure.differ));
+    if let Some(sync) = sync_time(&[shown]) {
+        page.paragraph(sync);
+    }
     if let Some(summary) = &shown.view.summary {
         page.paragraph(format!("**Result.** {summary}"));
     }
@@ -63,6 +68,9 @@ fn cost_table(page: &mut Page, costs: &[&Shown<'_>]) {
          means no cost. Where the range includes 1, the runs cannot tell a cost from noise. Short \
          calls can even be faster beside other work, because busy processors need no wake-up.",
     );
+    if let Some(sync) = sync_time(costs) {
+        page.paragraph(sync);
+    }
     let mut rows = Vec::new();
     for Shown { figure, view, .. } in costs {
         let feature = format!("[{}]({DETAILS}#{})", figure.title, anchor(figure.title));

@@ -1,6 +1,6 @@
 //! The README's block: the count of verdicts, then the default cluster's results in plain words.
 
-use super::{Parts, Shown, tally};
+use super::{Parts, Shown, sync_time, tally};
 
 /// The figures whose headlines the README shows, in this order. Each headline is about the three
 /// replicas of `dbos up`. One that covers several loads names the worst.
@@ -21,5 +21,9 @@ pub fn headlines(parts: &Parts<'_>) -> String {
             text += &format!("* {headline}\n");
         }
     }
-    format!("{text}\n{}\n", parts.origin(&cited))
+    text += &format!("\n{}\n", parts.origin(&cited));
+    if let Some(sync) = sync_time(&cited) {
+        text += &format!("{sync}\n");
+    }
+    text
 }

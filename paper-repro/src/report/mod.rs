@@ -17,9 +17,9 @@ pub use self::headlines::headlines;
 pub use self::html::html;
 pub use self::markdown::table;
 use self::markdown::{Page, literal};
-use crate::figures::{Data, Figure, Part, Table, Verdict, View, against_base};
+use crate::figures::{Data, Figure, Part, Table, Verdict, View, against_base, number};
 use crate::plan::Experiment;
-use crate::record::Results;
+use crate::record::{Results, Spread};
 use crate::run_info::RunInfo;
 use crate::scale::Scale;
 
@@ -77,6 +77,20 @@ fn tally(shown: &[&Shown<'_>]) -> String {
     )
 }
 
+/// Gives the median time of an fdatasync beside the runs of `shown`, if any has waited for the disk.
+fn sync_time(shown: &[&Shown<'_>]) -> Option<String> {
+    let records = shown.iter().flat_map(|of| &of.results.records);
+    let rows = records.flat_map(|record| &record.rows);
+    let times = rows
+        .filter_map(|row| row.fdatasync)
+        .flat_map(<[u64; 2]>::from);
+    let median = Spread::of(times.map(|us| us as f64).collect())?.median;
+    Some(format!(
+        "A sync of the disk took {} µs.",
+        number(median.round())
+    ))
+}
+
 impl Shown<'_> {
     fn is_of_paper(&self) -> bool {
         matches!(self.figure.part, Part::Paper(_))
@@ -129,7 +143,7 @@ impl Parts<'_> {
     fn runs(&self) -> String {
         let all = self.experiments.iter().zip(self.results);
         // What is run once has no median.
-        let repeated = all.filter(|(experiment, _)| !experiment.points.iter().all(|p| p.once));
+        let repeated = all.filter(|(of, _)| of.points.iter().any(|point| point.runs_max > 1));
         let all = repeated.filter_map(|(_, results)| results.runs());
         let ends = all.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
         match ends.unwrap_or_default() {

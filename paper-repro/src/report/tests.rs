@@ -15,6 +15,7 @@ fn uniform(experiment: &Experiment, point: &Point, value: u64) -> Record {
     let mut record = record(&point.series, point.x, 1, value as f64, 100);
     record.experiment = experiment.name().into();
     let row = &mut record.rows[0];
+    row.fdatasync = Some((value, value));
     row.latency = Some(Latency {
         p50: value,
         p95: value,
@@ -106,6 +107,16 @@ fn every_figure_comes_from_the_run_on_a_slow_and_on_a_fast_machine() {
             assert_eq!(figure, own, "not measured by this run");
         }
     }
+}
+
+#[test]
+fn each_figure_that_waits_for_the_disk_states_the_time_of_a_sync() {
+    let further = crate::figures::ALL.iter();
+    let further = further.filter(|figure| figure.part == Part::Further);
+    let (html, _) = rendered(7);
+    // The table of costs has one sentence for all its rows.
+    let sentences = html.matches("A sync of the disk took 7 µs.").count();
+    assert_eq!(sentences, further.count() + 1);
 }
 
 #[test]

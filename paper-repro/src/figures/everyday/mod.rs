@@ -37,6 +37,7 @@ pub const FIGURE: Figure = Figure {
              for, and have one copy. MooseFS has one copy too. It syncs names before it responds, \
              but content only afterwards. With `--write-back`, DBOS is as durable as ext4.",
     unit: "ms",
+    is_durable: true,
     plan,
     view: view::view,
     ..BEYOND

@@ -12,7 +12,7 @@ use anyhow::Context;
 
 use self::probes::Observed;
 use super::runs::{self, POSTGRES};
-use super::{FURTHER, Figure, Plan, number};
+use super::{BEYOND, Figure, Plan, number};
 use crate::action::{Outcome, block_on};
 use crate::bulk::operations::{self, COMPARED, RENAME};
 use crate::bulk::{Operation, Psql};
@@ -26,6 +26,8 @@ const DBOS: &str = "DBOS";
 const SIZE_STEP: u32 = 1000;
 const RENAME_X: f64 = 1e9;
 const PEEK_X: f64 = RENAME_X + 1.0;
+/// One run of all operations takes minutes.
+const RUNS: u32 = 3;
 /// A larger size has one repeat, because its runs take minutes.
 const REPEATED_ROWS_MAX: u32 = 200_000;
 const PLANNED_PER_ROW: Duration = Duration::from_micros(12);
@@ -39,9 +41,10 @@ pub const FIGURE: Figure = Figure {
              Each server has its default isolation level: SERIALIZABLE for DBOS, and READ \
              COMMITTED for PostgreSQL.",
     unit: "s",
+    is_durable: true,
     plan,
     view: view::view,
-    ..FURTHER
+    ..BEYOND
 };
 
 fn default_up() -> System {
@@ -137,9 +140,8 @@ fn plan(scale: Scale) -> Plan {
                     x: f64::from(size + index),
                     scale,
                 };
-                let mut point = case.point(series);
-                point.once = size > REPEATED_ROWS_MAX;
-                points.push(point);
+                let runs = if size > REPEATED_ROWS_MAX { 1 } else { RUNS };
+                points.push(case.point(series).at_most(runs));
             }
         }
     }
@@ -150,12 +152,12 @@ fn plan(scale: Scale) -> Plan {
         x: RENAME_X,
         scale,
     };
-    points.extend([rename.point(DBOS), peek::point(scale)]);
+    points.extend([rename.point(DBOS).at_most(RUNS), peek::point(scale)]);
     let ours = "psql runs each statement on rows of about 100 bytes, on the default `dbos up` and \
                 on PostgreSQL. Both sync each commit. Meanwhile, one probe reads and one updates \
                 other rows of the same table every 10 ms. Beside `dbos fs mv` of a directory, \
                 they read and write another user's files. `dbos queue peek --limit 1` is divided \
                 by its time on a thousand messages. Every result is checked. The peek and the \
-                size of 2,000,000 rows run once.";
+                size of 2,000,000 rows run once, and the others at most three times.";
     Plan::new(ours, points, 30)
 }

@@ -7,7 +7,7 @@ use crate::bulk::Operation;
 use crate::bulk::operations::COMPARED;
 use crate::figures::data::{At, Data, bars, highest};
 use crate::figures::runs::POSTGRES;
-use crate::figures::view::{cell, times};
+use crate::figures::view::{cell, pair, times};
 use crate::figures::{Table, View, number, ranged, rounded};
 use crate::plan::BASE;
 use crate::plot::{Panel, Series};
@@ -55,14 +55,6 @@ fn failures(data: &Data<'_>, (series, x): At<'_>) -> u64 {
         failures += record.rows.iter().map(|row| row.errors).sum::<u64>();
     }
     failures
-}
-
-/// Our value, with the other one in parentheses.
-fn pair(ours: Option<Spread>, other: Option<Spread>) -> String {
-    match other {
-        Some(_) => format!("{} ({})", cell(ours), cell(other)),
-        None => cell(ours),
-    }
 }
 
 fn row(data: &Data<'_>, at: At<'_>, label: String) -> Vec<String> {
