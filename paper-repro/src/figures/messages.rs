@@ -63,6 +63,7 @@ pub const PING_PONG: Figure = Figure {
     unit: "rounds/s",
     profiled: Some((DBOS_UNIX, 0.0)),
     optional: false,
+    is_durable: false,
     plan: |scale| plan(scale, Shape::PingPong, 0.0),
     view: ping_pong,
 };

@@ -48,6 +48,7 @@ pub const CREATE_DELETE: Figure = Figure {
     unit: "files/s",
     profiled: None,
     optional: false,
+    is_durable: false,
     plan: plan_names,
     view: view_names,
 };
@@ -67,6 +68,7 @@ pub const AGGREGATE: Figure = Figure {
     unit: "queries/s",
     profiled: None,
     optional: false,
+    is_durable: false,
     plan: plan_aggregate,
     view: view_aggregate,
 };

@@ -55,6 +55,7 @@ pub const BY_CLIENTS: Figure = Figure {
     unit: "MiB/s",
     profiled: None,
     optional: true,
+    is_durable: false,
     plan: plan_clients,
     view: view_clients,
 };

@@ -49,6 +49,7 @@ pub const FIGURE: Figure = Figure {
     unit: "operations of 20 blocks/s",
     profiled: None,
     optional: false,
+    is_durable: false,
     plan,
     view,
 };

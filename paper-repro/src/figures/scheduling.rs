@@ -69,6 +69,7 @@ pub const FIGURE: Figure = Figure {
     unit: "tasks/s",
     profiled: Some((FIFO, LOADED_PER_S)),
     optional: false,
+    is_durable: false,
     plan,
     view,
 };
