@@ -429,6 +429,23 @@ fn prepared_statements_take_arguments_as_assignments() {
 }
 
 #[test]
+fn a_declared_parameter_does_not_escape_its_domain() {
+    let mut both = Servers::start();
+    both.queries(
+        "CREATE DOMAIN plain AS int4; CREATE DOMAIN recent AS int4 CHECK (VALUE > 1900)
+         CREATE DOMAIN known AS int4 NOT NULL; CREATE TYPE \"it's\" AS ENUM ('a')
+         PREPARE p (plain, \"it's\", unknown) AS SELECT $1 + 1, $2::text, $3 + 1; EXECUTE p (1, 'a', 2)
+         BEGIN; CREATE TYPE new AS (a int4); PREPARE q (new) AS SELECT ($1).a; EXECUTE q ('(3)'); COMMIT
+         PREPARE r (nothing) AS SELECT 1",
+    );
+    for domain in ["recent", "recent[]", "known"] {
+        let sql = format!("PREPARE r ({domain}) AS SELECT $1");
+        let replies = both.clients[0].query(&sql).ask();
+        assert_eq!(describe(&replies[0]), "E 0A000", "{domain}");
+    }
+}
+
+#[test]
 fn bit_strings_addresses_and_citext_have_postgresqls_binary_format() {
     Servers::start().results(
 "CREATE EXTENSION citext

@@ -230,9 +230,8 @@ fn spawn(mut command: Command, terminal: Option<[u16; 2]>) -> io::Result<Process
             terminal: None,
         });
     };
-    let (master, slave) = sys::open_terminal().map_err(|error| {
-        io::Error::other(format!("there is no terminal, as in a sandbox: {error}"))
-    })?;
+    let (master, slave) = sys::open_terminal()
+        .map_err(|error| io::Error::other(format!("cannot open a terminal: {error}")))?;
     resize(&master, size);
     command
         .stdin(slave.try_clone()?)

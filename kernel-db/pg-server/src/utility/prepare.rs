@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::cast::{self, CastContext};
 use kernel_sql_types::errors::no_parameter;
+use kernel_sql_types::quote::quoted_literal;
 use kernel_sql_types::{DataType, Value};
 
 use crate::backend::{Bound, Outcome};
@@ -28,18 +29,19 @@ impl Reader {
         Ok(done("PREPARE", None))
     }
 
+    /// A cast would not do, because a result column has the base type of a domain.
     async fn type_oids(&mut self, types: &[String]) -> Result<Vec<u32>> {
         if types.is_empty() {
             return Ok(Vec::new());
         }
-        let casts: Vec<String> = types.iter().map(|t| format!("CAST(NULL AS {t})")).collect();
-        let query = format!("SELECT {}", casts.join(", "));
-        let columns = self
-            .plan_generated(&query)
-            .await?
-            .columns
-            .unwrap_or_default();
-        Ok(columns.iter().map(|c| c.data_type.oid()).collect())
+        let oid = |name: &String| format!("{}::regtype::oid::int8", quoted_literal(name));
+        let list: Vec<String> = types.iter().map(oid).collect();
+        let query = format!("SELECT {}", list.join(", "));
+        let statement = Rc::new(self.plan_generated(&query).await?);
+        let params = Vec::new();
+        let rows = self.evaluate(Bound { statement, params }, &query).await?;
+        let oids = rows.iter().flatten().filter_map(Value::as_int);
+        Ok(oids.map(|oid| oid as u32).collect())
     }
 
     pub(super) async fn execute_named(&mut self, execute: &Execute) -> Result<Rc<Cursor>> {

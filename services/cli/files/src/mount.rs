@@ -326,7 +326,11 @@ fn start_in_background(args: &MountArgs) -> Result<()> {
         .trim()
         .strip_prefix("dbos: ")
         .unwrap_or("the mount process ended");
-    Err(Failure::with_code(code.unwrap_or(1), message))
+    // The child has already escaped and formatted its details and its hint.
+    let mut lines = message.lines();
+    let mut failure = Failure::with_code(code.unwrap_or(1), lines.next().unwrap_or_default());
+    failure.details.extend(lines.map(String::from));
+    Err(failure)
 }
 
 /// The password goes into the environment, because every user can read a process's arguments.

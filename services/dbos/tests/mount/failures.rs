@@ -33,6 +33,8 @@ fn a_mount_ends_on_unmount_and_on_ctrl_c(system: &FileSystem) {
     assert!(refusal.contains(text(&path)), "{refusal}");
     let refusal = system.refuse(&["mount", text(&path.join("missing")), "--background"]);
     assert!(refusal.contains("missing"), "{refusal}");
+    let refusal = system.refuse(&["mount", text(&path), "--background", "--as-of", "1h"]);
+    assert!(refusal.contains("(72000)\nhint: "), "{refusal}");
 
     // A command opens the file. A child of another test could inherit a descriptor of this process
     // until its exec, and keep the mount busy.

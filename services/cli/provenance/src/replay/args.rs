@@ -12,7 +12,7 @@ pub struct ReplayArgs {
     /// Run this transaction's recorded calls again, and show their statements
     #[arg(conflicts_with_all = ["from", "to", "with"])]
     pub transaction: Option<i64>,
-    /// Start of the period to run again: a time (UTC unless it has an offset), or an age such as 10m
+    /// Start of the period to run again: a time such as '2026-01-31 12:00+01', or an age such as 10m
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub from: Option<String>,
     /// End of the period [default: now]
@@ -52,7 +52,7 @@ pub enum ReplayCommand {
     Functions,
     /// List the latest recorded calls, with their transaction ids
     Calls {
-        /// Only calls from this time on: a time (UTC unless it has an offset), or an age such as 10m
+        /// Only calls from this time on: a time such as '2026-01-31 12:00+01', or an age such as 10m
         #[arg(
             long,
             value_name = "TIME",
