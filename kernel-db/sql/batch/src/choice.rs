@@ -98,7 +98,12 @@ pub fn tables_of(
             Source::Table {
                 access: Access::Range(range),
                 ..
-            } if range.index.is_some() && !query.sort.is_empty() => true,
+            } if !query.sort.is_empty()
+                // A pushed scan selects the first rows of a sort in the partitions.
+                && (range.index.is_some() || step.on.is_some() && !query.is_top()) =>
+            {
+                true
+            }
             _ => {
                 is_forced
                     || query.distinct

@@ -125,6 +125,11 @@ async fn the_size_of_the_work_chooses_the_executor_and_the_order_of_the_joins() 
         format!("Estimated Rows: {count}")
     );
 
+    let sorted = "SELECT sale FROM item WHERE amount > 1200 ORDER BY amount";
+    assert!(analysed(&client, sorted).await.contains("Batch Plan"));
+    let first = analysed(&client, &format!("{sorted} LIMIT 3")).await;
+    assert!(!first.contains("Batch Plan"), "{first}");
+
     let tables = (1..50).map(|n| format!(" JOIN sale s{n} ON s{n}.id = s{}.id + 1", n - 1));
     let chain = format!("SELECT count(*) FROM sale s0{}", String::from_iter(tables));
     assert!(analysed(&client, &chain).await.contains("Batch Plan"));
