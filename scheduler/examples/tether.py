@@ -18,6 +18,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 from pathlib import Path
 
 # Less than the five seconds after which the scheduler kills a replica.
@@ -67,6 +68,19 @@ def catch_stop_signals() -> int:
     return reader
 
 
+def watch_end(process: subprocess.Popen[bytes]) -> int:
+    """Returns a file descriptor that becomes readable when the process has ended."""
+    # Some builds of Python, such as conda's, lack os.pidfd_open.
+    reader, writer = os.pipe()
+
+    def wait() -> None:
+        process.wait()
+        os.close(writer)
+
+    threading.Thread(target=wait, daemon=True).start()
+    return reader
+
+
 def stop_group(process: subprocess.Popen[bytes]) -> None:
     with contextlib.suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGTERM)
@@ -97,7 +111,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix=f"{options.run}-", ignore_cleanup_errors=True) as path:
         environment = os.environ | {"NODE_ADDRESS": address, "TMPDIR": path}
         process = subprocess.Popen(options.command, env=environment, process_group=0)
-        process_end = os.pidfd_open(process.pid)
+        process_end = watch_end(process)
         ready, _, _ = select.select([lifeline.fileno(), stop_signal, process_end], [], [])
         stop_group(process)
     if lifeline.fileno() in ready:
