@@ -7,6 +7,9 @@
 //! * That leader may campaign, and gets votes for a later term. A member that campaigns has no
 //!   lease (I6).
 //! * The silence ends when a later term has a leader.
+//!
+//! A silent voter always accepts a transfer of leadership, because the leader has given up its lease
+//! for it. That leader takes no writes until the transfer has ended.
 
 use raft::eraftpb::{Message, MessageType};
 
@@ -42,7 +45,7 @@ impl<S: StateStore> Replica<S> {
         until_us.is_none_or(|until_us| self.now.mono_us < until_us && !has_later_leader())
     }
 
-    /// True if `message` must not make this replica vote or campaign.
+    /// True if `message` must not make this replica vote.
     pub(super) fn is_silent_to(&self, message: &Message) -> bool {
         let asks_for_vote = matches!(
             message.get_msg_type(),

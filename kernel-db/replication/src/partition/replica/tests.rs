@@ -430,7 +430,18 @@ fn after_a_clean_stop_the_leader_of_a_later_term_ends_the_silence() {
             &mut replica,
             Input::Message(from_peer(MessageType::MsgHeartbeat, term)),
         );
-        let transfer = Input::Message(from_peer(MessageType::MsgTimeoutNow, term));
-        assert_eq!(sends(&mut replica, transfer), term == 4);
+        assert_eq!(replica.is_silent(), term == 3);
+    }
+}
+
+#[test]
+fn a_silent_voter_accepts_a_transfer_unless_it_is_of_an_earlier_term() {
+    for last in [None, Some(LastLeader { term: 3, node: 2 })] {
+        for term in [2, 3, 4] {
+            let mut replica = restarted(last);
+            let transfer = from_peer(MessageType::MsgTimeoutNow, term);
+            settle(&mut replica, Input::Message(transfer));
+            assert_eq!(replica.awaits_votes(), term >= 3);
+        }
     }
 }

@@ -33,7 +33,7 @@ impl Driver {
         }
     }
 
-    /// A message from another member. `silent`: this voter just booted, and takes no part in elections. An error must stop the node.
+    /// A message from another member. `silent`: this voter just booted, and grants no vote. An error must stop the node.
     pub fn receive(&mut self, mut message: Message, silent: bool) -> Result<()> {
         if !self.is_for(&message) || !is_well_formed(&message) || !self.promise_admits(&message) {
             return Ok(());
@@ -41,10 +41,11 @@ impl Driver {
         // From here on it is this member, and holds nothing that it has acknowledged as such.
         self.node.raft.id = message.to;
         match message.get_msg_type() {
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if silent => return Ok(()),
             MessageType::MsgRequestVote
             | MessageType::MsgRequestPreVote
             | MessageType::MsgTimeoutNow
-                if silent || !self.may_vote() || self.is_blank() =>
+                if !self.may_vote() || self.is_blank() =>
             {
                 return Ok(());
             }
