@@ -59,6 +59,7 @@ async fn rows_that_are_fetched_one_by_one_take_little_memory() {
         used.parse::<i64>().unwrap()
     };
     let before = used_bytes().await;
+    query(&client, "SET statement_timeout = 0").await;
     query(&client, "BEGIN").await;
     let updates =
         "DO $$ BEGIN FOR i IN 1..4000 LOOP UPDATE t SET v = 1 WHERE k = i; END LOOP; END $$";

@@ -275,3 +275,24 @@ async fn a_recovery_skips_the_ids_that_lost_tables_may_have() {
     cluster.ready(&client).await;
     assert!(oid(&client, "new").await > old + 60_000);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn logins_share_the_load_of_a_large_change() {
+    const LOGINS: usize = 40;
+    const PAGES: usize = 12;
+    let (cluster, client, port) = start(3, 1, 3).await;
+    cluster.signal(3, "STOP");
+    let function = |n| format!("CREATE FUNCTION f{n}() RETURNS int LANGUAGE sql AS 'SELECT 1';");
+    let functions = String::from_iter((0..128 * PAGES).map(function));
+    client.batch_execute(&functions).await.unwrap();
+    let requests = || scrape(port)["dbos_requests_total"] as usize;
+    let before = requests();
+    let logins = futures::future::join_all((0..LOGINS).map(|_| cluster.connect(3)));
+    let resume = async {
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        cluster.signal(3, "CONT");
+    };
+    tokio::join!(logins, resume);
+    let used = requests() - before;
+    assert!((LOGINS..LOGINS * PAGES / 2).contains(&used), "{used}");
+}

@@ -43,6 +43,7 @@ impl Schema {
             branches: Rc::clone(&self.branches),
             catalog: RefCell::default(),
             since: Cell::new(self.since.get()),
+            large_refresh: Default::default(),
             spare_ids: Rc::clone(&self.spare_ids),
             followers: RefCell::default(),
             of_branch: Some(own),

@@ -23,7 +23,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use tokio::time::Instant;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout_at};
 
 use super::{Branches, Cluster, MaintenanceWork, Snapshots};
 use crate::protocol::maintain;
@@ -40,6 +41,8 @@ use kernel_storage::StateSnapshot;
 
 /// For one step of maintenance that no client waits for.
 pub const MAINTENANCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A smaller page of the catalogue is parsed sooner than another one is fetched.
+const LARGE_PAGE_BYTES: usize = 16 << 10;
 
 /// One event loop's copy of the catalogue.
 pub struct Schema {
@@ -49,6 +52,8 @@ pub struct Schema {
     catalog: RefCell<Arc<Catalog>>,
     /// When this loop got that catalogue.
     since: Cell<Instant>,
+    /// Held by the refresh that parses large changes.
+    large_refresh: Mutex<()>,
     /// Ids that this loop has reserved and no transaction is using.
     spare_ids: Rc<RefCell<Vec<Range<u32>>>>,
     pub branches: Rc<Branches>,
@@ -70,6 +75,7 @@ impl Schema {
             snapshots: Rc::clone(snapshots),
             catalog: RefCell::new(Arc::new(Catalog::new())),
             since: Cell::new(Instant::now()),
+            large_refresh: Mutex::default(),
             spare_ids: Rc::default(),
             branches: Branches::new(snapshots),
             of_branch: None,
@@ -114,15 +120,30 @@ impl Schema {
     }
 
     /// Fetches all changes that were committed before this call.
+    ///
+    /// Each login refreshes, and a node that has just started gets many at once. So one caller
+    /// parses large changes, and the others continue from its result.
     pub fn refresh(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<()>> {
         Box::pin(async move {
             if let Some(own) = &self.of_branch {
                 own.trunk.refresh(deadline).await?;
                 return Box::pin(self.follow_trunk(deadline)).await;
             }
-            let mut refresh = Refresh::of(&self.catalog());
+            let base = self.catalog();
+            let mut refresh = Refresh::of(&base);
+            let mut has_waited = false;
+            let mut _turn = None;
             let catalog = loop {
                 let response = self.work(SYSTEM, refresh.request(), deadline).await?;
+                if response.len() >= LARGE_PAGE_BYTES && !has_waited {
+                    has_waited = true;
+                    let turn = timeout_at(deadline, self.large_refresh.lock()).await;
+                    if self.catalog.borrow().version > base.version {
+                        refresh = Refresh::of(&self.catalog());
+                        continue;
+                    }
+                    _turn = turn.ok();
+                }
                 if let Some(catalog) = refresh.receive(&response)? {
                     break catalog;
                 }

@@ -26,7 +26,7 @@ impl Authority {
         let mut params = parameters(&name, Vec::new(), AUTHORITY_LIFETIME)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let key = KeyPair::generate().map_err(failure)?;
+        let key = new_key()?;
         Ok(Self {
             certificate: params.self_signed(&key).map_err(failure)?.pem(),
             issuer: Issuer::new(params, key),
@@ -73,7 +73,7 @@ impl Authority {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(failure)?;
+        let key = new_key()?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(failure)?;
         Ok(format!("{}{}", certificate.pem(), key.serialize_pem()))
     }
@@ -84,6 +84,11 @@ pub fn not_after(pem: &[u8]) -> Option<SystemTime> {
     let (_, block) = x509_parser::pem::parse_x509_pem(pem).ok()?;
     let seconds = block.parse_x509().ok()?.validity().not_after.timestamp();
     Some(UNIX_EPOCH + Duration::from_secs(seconds.try_into().ok()?))
+}
+
+/// The library's default is P-384, whose handshakes take many times as long.
+fn new_key() -> Result<KeyPair> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failure)
 }
 
 fn parameters(name: &str, hosts: Vec<String>, lifetime: Duration) -> Result<CertificateParams> {
@@ -97,4 +102,21 @@ fn parameters(name: &str, hosts: Vec<String>, lifetime: Duration) -> Result<Cert
 
 fn failure(error: rcgen::Error) -> Failure {
     Failure::new(format!("cannot make a certificate: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_authority_and_its_certificates_have_p256_keys() {
+        let authority = Authority::generate().unwrap();
+        for pem in [
+            authority.to_pem(),
+            authority.issue_user("ann", YEAR).unwrap(),
+        ] {
+            let key = KeyPair::from_pem(&pem[pem.find(KEY_START).unwrap()..]).unwrap();
+            assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+        }
+    }
 }
