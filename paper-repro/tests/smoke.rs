@@ -186,6 +186,7 @@ fn every_large_statement_runs_beside_its_probes_on_both_systems() {
     for label in ["| dbos fs mv, ", "| dbos queue peek, "] {
         assert!(page.contains(label), "{page}");
     }
+    assert!(page.contains("A sync of the disk took "), "{page}");
 }
 
 #[test]
