@@ -51,22 +51,10 @@ impl Data<'_> {
 
     /// Divides each run of `a` by the run of `b` in the same repeat.
     pub fn ratio_of(&self, metric: Metric, a: At<'_>, b: At<'_>) -> Option<Spread> {
-        self.ratio_with_floor(metric, a, b, 0.0)
-    }
-
-    /// As [`Data::ratio_of`], but each run is divided by at least `floor`.
-    pub fn ratio_with_floor(
-        &self,
-        metric: Metric,
-        a: At<'_>,
-        b: At<'_>,
-        floor: f64,
-    ) -> Option<Spread> {
         let divisors = self.runs(b, metric);
         let ratios = self.runs(a, metric).into_iter().filter_map(|(repeat, a)| {
             let (_, b) = divisors.iter().find(|(other, _)| *other == repeat)?;
-            let b = b.max(floor);
-            (b > 0.0).then(|| a / b)
+            (*b > 0.0).then(|| a / b)
         });
         Spread::of(ratios.collect())
     }

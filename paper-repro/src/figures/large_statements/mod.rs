@@ -36,10 +36,10 @@ const SETTLE: Duration = Duration::from_secs(3);
 pub const FIGURE: Figure = Figure {
     name: "large-statements",
     title: "Large statements beside small ones",
-    differ: "Here a ratio is DBOS's time divided by PostgreSQL's, so lower is better. Every ratio \
-             divides by at least 0.25 s. DBOS writes three replicas on the same cores and disk. \
-             Each server has its default isolation level: SERIALIZABLE for DBOS, and READ \
-             COMMITTED for PostgreSQL.",
+    differ: "Here a ratio is DBOS's time divided by PostgreSQL's, so lower is better. Both times \
+             include the start of psql. DBOS writes three replicas on the same cores and disk, \
+             and PostgreSQL one copy. Each server has its default isolation level: SERIALIZABLE \
+             for DBOS, and READ COMMITTED for PostgreSQL.",
     unit: "s",
     is_durable: true,
     plan,

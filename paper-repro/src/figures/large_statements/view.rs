@@ -13,8 +13,6 @@ use crate::plan::BASE;
 use crate::plot::{Panel, Series};
 use crate::record::{Metric, Spread, Status};
 
-/// A shorter time is mostly noise and the start of a program.
-const DIVISOR_MIN_S: f64 = 0.25;
 const GROWTH: u32 = 10;
 const CASES_PER_PANEL: usize = 3;
 
@@ -25,14 +23,14 @@ fn compared(x: f64) -> Option<(u32, Operation)> {
 }
 
 fn divided(seconds: Option<Spread>, divisor: Option<Spread>) -> Option<Spread> {
-    Some(seconds?.times(1.0 / divisor?.median.max(DIVISOR_MIN_S)))
+    Some(seconds?.times(1.0 / divisor?.median))
 }
 
 fn ratio(data: &Data<'_>, at: At<'_>) -> Option<Spread> {
     if at.1 == PEEK_X {
         return divided(data.value(at), data.get(at, Metric::Named(SHORT_QUEUE)));
     }
-    data.ratio_with_floor(Metric::Value, at, (POSTGRES, at.1), DIVISOR_MIN_S)
+    data.ratio(at, (POSTGRES, at.1))
 }
 
 /// The time divided by that of a tenth of the rows.
@@ -175,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_has_a_least_divisor_and_leaves_out_the_waits_that_postgres_has_too() {
+    fn the_summary_divides_by_short_times_and_leaves_out_the_waits_that_postgres_has_too() {
         let mut failed = run(DBOS, 2000, "DELETE", 0.0, 0.0);
         failed.status = Status::Failed("timed out".into());
         let mut update = run(DBOS, 2000, "UPDATE", 2.0, 0.5);
@@ -189,8 +187,8 @@ mod tests {
         ]);
         let summary = view.summary.unwrap();
         for part in [
-            "At 2,000 rows, DBOS takes 4",
-            "mean of 2 operations, and 8 × in the worst",
+            "At 2,000 rows, DBOS takes 20",
+            "mean of 2 operations, and 200 × in the worst",
             "wait is 0.50 s",
             "probes: 3.",
         ] {
