@@ -47,9 +47,15 @@ strip -o "$root/bin/dbos" "$binary"
 chmod 755 "$root/bin/dbos"
 ln -s bin/dbos "$root/init"
 ln -s ../bin "$root/usr/bin"
-for library in $(ldd "$binary" | grep -o '/[^ ]*'); do
-  install -D "$library" "$root$library"
-done
+# The guest has no ld.so.cache, so each library goes into /lib, wherever the host keeps it.
+ldd "$binary" >"$work/libraries"
+while read -r name _ path; do
+  [ "$path" != 'not found' ] || fail "$binary needs $name, which is not installed"
+  case $name in
+    /*) install -D "$name" "$root$name" ;;
+    lib*) install "${path% (0x*}" "$root/lib/$name" ;;
+  esac
+done <"$work/libraries"
 
 for module in "${modules[@]}"; do
   file=$(find "$kernel" -name "$module.ko" -o -name "$module.ko.xz")
