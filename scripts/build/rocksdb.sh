@@ -78,5 +78,9 @@ printf '%s\0' "$out.tmp"/unit*.cc | xargs -0 -P "$jobs" -I{} sh -c \
   '$CXX @"$1/flags" -c "$2" -o "$2.o" && echo "rocksdb: $(ls "$1" | grep -c "\.o$") of '"$units"'" >&2' sh "$out.tmp" {}
 ar crs "$out.tmp/librocksdb.a" "$out.tmp"/unit*.o
 rm -f "$out.tmp"/unit*
+# The linker searches this directory first, and so links the C++ library statically. The programs
+# then also run on a system whose libstdc++ is older than the compiler's.
+runtime=$($CXX -print-file-name=libstdc++.a)
+[ ! -f "$runtime" ] || cp "$runtime" "$out.tmp"
 rm -rf "$out"
 mv "$out.tmp" "$out"

@@ -60,7 +60,9 @@ mkdir "$package/DEBIAN"
 install -m 755 "$(dirname "$0")"/debian/{postinst,prerm} "$package/DEBIAN"
 # dpkg-shlibdeps expects a source package around it.
 printf 'Source: dbos\n\nPackage: dbos\nArchitecture: any\n' >"$work/debian/control"
-depends=$(cd "$work" && dpkg-shlibdeps -O debian/dbos/usr/bin/*)
+# The system's libraries come first, because those of a separately installed compiler have no package.
+multiarch=$(dpkg-architecture -qDEB_BUILD_MULTIARCH)
+depends=$(cd "$work" && dpkg-shlibdeps "-l/lib/$multiarch" "-l/usr/lib/$multiarch" -O debian/dbos/usr/bin/*)
 cat >"$package/DEBIAN/control" <<EOF
 Package: dbos
 Version: ${version//-/\~}

@@ -199,7 +199,7 @@ fn unpack_deb(deb: &Path, root: &Path) -> PathBuf {
     assert_eq!(field("Recommends"), "fuse3\n");
     let depends = field("Depends");
     assert!(
-        depends.contains("libc6 (>= ") && depends.contains("libstdc++6 (>= "),
+        depends.contains("libc6 (>= ") && !depends.contains("libstdc++"),
         "{depends}"
     );
     for entry in run(Command::new("dpkg-deb").arg("--contents").arg(deb)).lines() {
