@@ -130,6 +130,13 @@ impl Guests {
         let row = |n: usize| format!("10.0.1.{n}:5440,{}\n", ["f", "t"][alive[n - 1] as usize]);
         self.wait_for_sql(NODES, &(1..=3).map(row).collect::<String>());
     }
+
+    /// After a boot, leaders move and nodes compile procedures. Emulated guests can then take longer
+    /// than the client's deadline for a submission.
+    fn wait_for_workers(&self) {
+        let has_run = || self.run(&["--gang", "3"], "true").code == Some(0);
+        wait_until("a job on all guests", has_run);
+    }
 }
 
 impl Drop for Guests {
@@ -158,7 +165,10 @@ fn a_cgroup_limits_memory(guests: &Guests) {
     assert_eq!((fits.code, &*fits.stdout), (Some(0), "134217728\n"));
     let killed = guests.run(&["--memory", "32M"], script);
     assert_eq!(killed.code, Some(128 + 9), "{killed:#?}");
-    let shown = guests.dbos(&["job", "show"], &["3", "--json"]).stdout;
+    let newest = ["--csv", "-c", "SELECT max(job_id) FROM sched.job"];
+    let newest = guests.dbos(&["sql"], &newest).stdout;
+    let job_id = newest.lines().next_back().unwrap();
+    let shown = guests.dbos(&["job", "show"], &[job_id, "--json"]).stdout;
     assert!(shown.contains(r#""out_of_memory""#), "{shown}");
     assert!(shown.contains(r#""cgroup""#), "{shown}");
 }
@@ -177,6 +187,7 @@ fn a_guest_rejoins_with_its_disk(guests: &Guests) {
     insert(20);
     succeed(&mut guests.command("up"));
     guests.wait_for_nodes([true; 3]);
+    guests.wait_for_workers();
     assert_eq!(guests.console(3).matches("joining").count(), joins);
     assert!(guests.run_everywhere("cat /data/note").contains("dbos-3"));
 
@@ -209,6 +220,7 @@ fn long_three_guests_form_a_cluster_and_survive_power_failures() {
     let printed = succeed(&mut guests.command("up")).stdout;
     assert!(String::from_utf8_lossy(&printed).contains("psql"));
     guests.wait_for_nodes([true; 3]);
+    guests.wait_for_workers();
     dbos_is_process_one_and_reaps_orphans(&guests);
     a_cgroup_limits_memory(&guests);
     secrets_stay_private(&guests);
