@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{Scratch, ScratchFile, too_large};
+use kernel_replication::txn_manager::drop_on_thread;
 
 use crate::NodeConfig;
 
@@ -65,10 +66,7 @@ impl DiskFile {
 impl Drop for DiskFile {
     fn drop(&mut self) {
         if self.bytes >= CLOSE_ELSEWHERE_BYTES {
-            let file = self.file.take();
-            // If no thread can be started, the closure is dropped here, and the file with it.
-            let closer = std::thread::Builder::new().name("scratch-closer".into());
-            let _ = closer.spawn(move || drop(file));
+            drop_on_thread(self.file.take());
         }
     }
 }

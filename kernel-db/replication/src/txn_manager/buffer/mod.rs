@@ -13,6 +13,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::iter::once;
+use std::mem::take;
 use std::ops::{Bound, Range};
 
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use kernel_base::scratch::{Scratch, ScratchFile, too_large};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Overtime;
+use super::dropping::{INLINE_ENTRIES_MAX, drop_on_thread};
 use crate::txn::messages::{ChunkWrite, user_table_of};
 use run::{Merge, Run, Version, Versions};
 
@@ -400,6 +402,18 @@ impl Buffer {
         match reverse {
             true => Box::new(rows.rev()),
             false => Box::new(rows),
+        }
+    }
+}
+
+impl Drop for Buffer {
+    fn drop(&mut self) {
+        if self.rows.len() + self.undo.len() > INLINE_ENTRIES_MAX || !self.runs.is_empty() {
+            drop_on_thread((
+                take(&mut self.rows),
+                take(&mut self.undo),
+                take(&mut self.runs),
+            ));
         }
     }
 }

@@ -2,6 +2,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
+use crate::txn_manager::dropping::frees_inline;
 
 fn buffer(memory_writes: usize, scratch_bytes: u64) -> Buffer {
     Buffer::new(BufferLimits {
@@ -98,4 +99,23 @@ fn memory_and_the_number_of_runs_stay_small_up_to_the_limit() {
     assert_eq!(error.unwrap().sqlstate(), "54000");
     assert!(written > 40_000);
     assert_eq!(buffer.writes_from(&[]).count(), written);
+}
+
+#[test]
+fn another_thread_frees_many_writes() {
+    for (writes, is_inline) in [(100u32, true), (10_000, false)] {
+        let write_and_drop = |value: Bytes| {
+            let mut buffer = buffer(100_000, 1 << 20);
+            for key in 0..writes {
+                buffer.write(
+                    key.to_be_bytes().to_vec().into(),
+                    1,
+                    Some(value.clone()),
+                    true,
+                );
+            }
+            drop(value);
+        };
+        assert_eq!(frees_inline(write_and_drop), is_inline, "{writes} writes");
+    }
 }

@@ -4,8 +4,11 @@
 //! again. It retains the rows of the newest locks, which the running batch is about to use. Of a
 //! large row it may retain only the head.
 
+use std::mem::take;
+
 use super::{How, Known, rows_bytes};
 use crate::txn::messages::user_table_of;
+use crate::txn_manager::dropping::{INLINE_ENTRIES_MAX, drop_on_thread};
 use kernel_base::{head, meter};
 
 /// Bytes fetched after which rows are evicted at once. The statement's share of memory chooses
@@ -147,5 +150,56 @@ impl Known {
             !is_old
         });
         self.kept = self.kept.saturating_sub(freed);
+    }
+}
+
+impl Drop for Known {
+    fn drop(&mut self) {
+        let rows: usize = self.ranges.values().map(|range| 1 + range.rows.len()).sum();
+        let spans: usize = self.spans.values().map(|spans| spans.len()).sum();
+        if self.held.len() + self.points.len() + rows + spans > INLINE_ENTRIES_MAX {
+            drop_on_thread((
+                take(&mut self.held),
+                take(&mut self.points),
+                take(&mut self.ranges),
+                take(&mut self.spans),
+                take(&mut self.grants),
+            ));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::super::Held;
+    use super::*;
+    use crate::txn::messages::LockMode;
+    use crate::txn_manager::Limits;
+    use crate::txn_manager::dropping::frees_inline;
+
+    #[test]
+    fn another_thread_frees_many_cached_rows() {
+        for (rows, is_inline) in [(100usize, true), (10_000, false)] {
+            let cache_and_drop = |value: Bytes| {
+                let mut known = Known::new(Limits {
+                    rows: u64::MAX,
+                    bytes: u64::MAX,
+                    locks: 100_000,
+                });
+                for number in 0..rows {
+                    let held = Held {
+                        mode: LockMode::Update,
+                        checked: true,
+                        value: Some(value.clone()),
+                        number,
+                    };
+                    known.held.insert((1, number.to_string().into()), held);
+                }
+                drop(value);
+            };
+            assert_eq!(frees_inline(cache_and_drop), is_inline, "{rows} rows");
+        }
     }
 }
