@@ -103,6 +103,28 @@ async fn leaders_stay_if_all_disks_stall() {
 }
 
 #[tokio::test]
+async fn commits_wait_for_a_shared_disk_under_the_same_leaders() {
+    let cluster = Cluster::prepare(3, 3, 3, Durability::Fsync);
+    let cluster = cluster
+        .configured(|config| config.election_ticks = 40)
+        .started();
+    let client = with_rows(&cluster).await;
+    let watcher = cluster.connect(1).await;
+    let terms = "SELECT sum(term) FROM dbos.partitions";
+    let before = query(&client, terms).await;
+    let hangs = cluster.dir().join(SYNC_HANGS);
+    fs::write(&hangs, "").unwrap();
+    tokio::join!(query(&client, "UPDATE t SET v = 1 WHERE k = 1"), async {
+        // A disk has stalled after two election timeouts, so the leader has checked its quorum.
+        until_count(&watcher, STALLED, 3).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        fs::remove_file(hangs).unwrap();
+    });
+    assert_eq!(query(&client, "SELECT sum(v) FROM t").await, "1");
+    assert_eq!(query(&client, terms).await, before);
+}
+
+#[tokio::test]
 async fn an_error_names_the_unreachable_nodes() {
     let cluster = Cluster::start(3, 3, 3, Durability::Fsync);
     let client = with_rows(&cluster).await;

@@ -53,6 +53,8 @@ pub struct Driver {
     config: DriverConfig,
     pending: VecDeque<Pending>,
     last_token: u64,
+    /// `last_token` at the last tick.
+    token_at_tick: u64,
     /// The writes of the only member's entries, until the next `drain`.
     appended: Vec<Effect>,
     last_vote: (u64, u64),
@@ -133,6 +135,7 @@ impl Driver {
             node,
             pending: VecDeque::new(),
             last_token: 0,
+            token_at_tick: 0,
             appended: Vec::new(),
             last_vote: (hard_state.term, hard_state.vote),
             last_commit: 0,

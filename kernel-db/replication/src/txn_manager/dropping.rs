@@ -2,7 +2,8 @@
 //!
 //! A write buffer and a read cache can each hold 100,000 small allocations. Freeing them takes about
 //! 100 ms of processor time. On a busy machine, an event loop that did so would miss its heartbeats,
-//! and its groups would elect other leaders.
+//! and its groups would elect other leaders. The thread has no other effect, so it does not come from
+//! the [`Env`](super::Env).
 
 /// An event loop frees this many entries itself, in a few milliseconds.
 pub(super) const INLINE_ENTRIES_MAX: usize = 8192;

@@ -17,6 +17,7 @@ impl Driver {
     }
 
     pub fn tick(&mut self) {
+        self.respond_past_slow_writes();
         let raft = &self.node.raft;
         let would_campaign = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
         if would_campaign && self.must_delay_campaign() {
@@ -137,7 +138,27 @@ impl Driver {
         self.is_aside && !self.is_alone()
     }
 
-    /// Responses wait behind earlier writes, which a stalled disk may not complete for days.
+    /// raft-rs holds all messages of a follower until its earlier writes are done. A slow disk that the
+    /// followers share would thus make their leader step down. A heartbeat response promises nothing
+    /// about the log, so it leaves once a write has taken a whole tick.
+    fn respond_past_slow_writes(&mut self) {
+        let before = std::mem::replace(&mut self.token_at_tick, self.last_token);
+        if self
+            .pending
+            .front()
+            .is_none_or(|front| front.token > before)
+        {
+            return;
+        }
+        let is_response =
+            |message: &mut Message| message.get_msg_type() == MessageType::MsgHeartbeatResponse;
+        for pending in &mut self.pending {
+            self.said
+                .extend(pending.messages.extract_if(.., is_response));
+        }
+    }
+
+    /// Readies wait behind earlier writes, which a stalled disk may not complete for days.
     fn would_pile_up(&self, heartbeat: &Message) -> bool {
         let raft = &self.node.raft;
         self.pending.len() >= PENDING_MAX

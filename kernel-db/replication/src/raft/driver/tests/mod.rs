@@ -103,6 +103,34 @@ fn i1_a_follower_proposes_nothing_and_forwards_nothing() {
 }
 
 #[test]
+fn only_heartbeat_responses_pass_a_write_that_takes_a_tick() {
+    let kinds = |effects| Vec::from_iter(sent(effects).iter().map(Message::get_msg_type));
+    let mut driver = driver(1, &[1, 2, 3]);
+    hear(&mut driver, from_peer(MessageType::MsgHeartbeat, 1));
+    let mut append = from_peer(MessageType::MsgAppend, 1);
+    append.mut_entries().push(Entry {
+        index: 1,
+        term: 1,
+        ..Entry::default()
+    });
+    let mut effects = Vec::new();
+    for message in [append, from_peer(MessageType::MsgHeartbeat, 1)] {
+        driver.receive(message, false).unwrap();
+        driver.drain(&mut effects);
+    }
+    let write = token(&effects);
+    driver.tick();
+    driver.drain(&mut effects);
+    assert_eq!(kinds(effects), []);
+    driver.tick();
+    let passed = kinds(settle(&mut driver));
+    assert_eq!(passed, [MessageType::MsgHeartbeatResponse]);
+    let mut effects = Vec::new();
+    driver.persisted(write, &mut effects);
+    assert_eq!(kinds(effects), [MessageType::MsgAppendResponse]);
+}
+
+#[test]
 fn i1_an_executor_of_an_earlier_term_proposes_nothing() {
     let mut driver = driver(1, &[1]);
     driver.campaign();
