@@ -170,8 +170,12 @@ impl LocalReplicas {
                 let status = event_loop
                     .status(advance.group)
                     .filter(|status| status.open);
-                let status =
+                let mut status =
                     status.ok_or_else(|| Error::retry(sqlstate::NOT_LEADER, "not leader"))?;
+                // A follower on a stalled disk still responds, but must become no voter or leader.
+                for follower in &mut status.followers {
+                    follower.active &= event_loop.peers().may_lead(follower.node);
+                }
                 if let Some(step) = steps.next(&status, &advance.voters) {
                     break step;
                 }

@@ -365,7 +365,7 @@ impl Maintenance {
             let Some(status) = self.event_loop.status(number) else {
                 continue;
             };
-            if is_spare(&status) {
+            if is_spare(&status, &self.peers) {
                 retiring.insert(number);
                 give_away(&self.event_loop, &self.peers, |group, _| group == number);
             } else if (retiring.remove(&number) || group.has_failed.get())
@@ -479,11 +479,11 @@ pub fn flush_report<S: StateStore>(store: &S) -> AppliedReport {
     }
 }
 
-/// True if the other voters can go on without this leader.
-fn is_spare(status: &ReplicaStatus) -> bool {
+/// True if the other voters can go on without this leader. A voter on a stalled disk still responds.
+fn is_spare(status: &ReplicaStatus, peers: &Peers) -> bool {
     let voters = &status.voters;
     let others = status.followers.iter();
-    let others = others.filter(|f| f.active && voters.contains(&f.node));
+    let others = others.filter(|f| f.active && peers.may_lead(f.node) && voters.contains(&f.node));
     status.role == Role::Leader && others.count() * 2 > voters.len()
 }
 

@@ -55,6 +55,8 @@ pub struct Driver {
     last_token: u64,
     /// `last_token` at the last tick.
     token_at_tick: u64,
+    /// The token of the last write of a new term, vote or member.
+    vote_token: u64,
     /// The writes of the only member's entries, until the next `drain`.
     appended: Vec<Effect>,
     last_vote: (u64, u64),
@@ -136,6 +138,7 @@ impl Driver {
             pending: VecDeque::new(),
             last_token: 0,
             token_at_tick: 0,
+            vote_token: 0,
             appended: Vec::new(),
             last_vote: (hard_state.term, hard_state.vote),
             last_commit: 0,
@@ -438,6 +441,7 @@ impl Driver {
         self.last_vote = (hard_state.term, hard_state.vote);
         self.last_commit = hard_state.commit;
         self.last_member = self.member();
+        self.vote_token = token;
         Effect::Write {
             token,
             write: LogWrite {
@@ -511,6 +515,9 @@ impl Driver {
         let became = self.member() != self.last_member;
         if entries.is_empty() && !voted && !became {
             return None;
+        }
+        if voted || became {
+            self.vote_token = token;
         }
         let changed = voted || hard_state.commit != self.last_commit;
         (self.last_vote, self.last_member) = (vote, self.member());

@@ -4,7 +4,7 @@ use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 use raft::eraftpb::{Message, MessageType};
 
 use super::super::member_id::node_of;
-use super::Driver;
+use super::{Driver, Pending};
 use kernel_base::injected_bugs::InjectedBug;
 
 /// With this many readies behind a write, heartbeats get no more responses.
@@ -140,14 +140,12 @@ impl Driver {
 
     /// raft-rs holds all messages of a follower until its earlier writes are done. A slow disk that the
     /// followers share would thus make their leader step down. A heartbeat response promises nothing
-    /// about the log, so it leaves once a write has taken a whole tick.
+    /// about entries, so it leaves once a write has taken a whole tick. It does wait for a new term:
+    /// a lease rests on it, and after a restart the term in the log decides who may get a vote.
     fn respond_past_slow_writes(&mut self) {
         let before = std::mem::replace(&mut self.token_at_tick, self.last_token);
-        if self
-            .pending
-            .front()
-            .is_none_or(|front| front.token > before)
-        {
+        let may_pass = |oldest: &Pending| (self.vote_token + 1..=before).contains(&oldest.token);
+        if !self.pending.front().is_some_and(may_pass) {
             return;
         }
         let is_response =

@@ -131,6 +131,24 @@ fn only_heartbeat_responses_pass_a_write_that_takes_a_tick() {
 }
 
 #[test]
+fn a_heartbeat_response_waits_until_its_term_is_written() {
+    let mut driver = driver(1, &[1, 2, 3]);
+    let mut effects = Vec::new();
+    for _ in 0..4 {
+        let heartbeat = from_peer(MessageType::MsgHeartbeat, 1);
+        driver.receive(heartbeat, false).unwrap();
+        driver.drain(&mut effects);
+        driver.tick();
+        driver.drain(&mut effects);
+    }
+    let write = token(&effects);
+    assert_eq!(sent(effects).len(), 0);
+    let mut effects = Vec::new();
+    driver.persisted(write, &mut effects);
+    assert_eq!(sent(effects).len(), 4);
+}
+
+#[test]
 fn i1_an_executor_of_an_earlier_term_proposes_nothing() {
     let mut driver = driver(1, &[1]);
     driver.campaign();
