@@ -172,7 +172,7 @@ impl LocalReplicas {
                     .filter(|status| status.open);
                 let mut status =
                     status.ok_or_else(|| Error::retry(sqlstate::NOT_LEADER, "not leader"))?;
-                // A follower on a stalled disk still responds, but must become no voter or leader.
+                // A follower on a stalled disk still responds, but must not be promoted or made leader.
                 for follower in &mut status.followers {
                     follower.active &= event_loop.peers().may_lead(follower.node);
                 }
