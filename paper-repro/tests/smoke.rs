@@ -218,7 +218,10 @@ fn every_everyday_load_runs_on_dbos_and_on_its_peers() {
         assert_eq!(printed.contains(row), count > 0, "{printed}");
     }
     let headlines = std::fs::read_to_string(folder.path().join("headlines.md")).unwrap();
-    assert!(headlines.contains("The worst case is"), "{headlines}");
+    assert!(
+        headlines.contains("PostgreSQL alone (worst: "),
+        "{headlines}"
+    );
 
     let refused = paper_repro(&[&flags[..], &["--publish"]].concat());
     assert!(text(&refused).contains("a binary that --dbos named"));

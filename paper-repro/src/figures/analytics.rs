@@ -356,7 +356,8 @@ fn sentence(data: &Data<'_>, suite: Suite) -> Option<String> {
 
 fn first_executions(data: &Data<'_>, suites: &[Suite]) -> Option<String> {
     let mut text = String::from(
-        "The times in parentheses are those of each query's first execution after the load.",
+        "The times in parentheses are those of each query's first execution after the load, \
+         so each is one sample.",
     );
     for suite in suites {
         let x = suite.mean();

@@ -91,11 +91,9 @@ pub const COMPARED: [&str; 13] = [
 ];
 
 /// The other costs are within the noise of their runs, or take too long to measure.
-const PUBLISHED_COSTS: [&str; 7] = [
+const PUBLISHED_COSTS: [&str; 5] = [
     costs::PROVENANCE.name,
-    costs::BACKUP.name,
     costs::REPARTITION.name,
-    costs::OLD_VERSIONS.name,
     tenants::FAIRNESS.name,
     tenants::SANDBOX.name,
     branches::STATEMENT_COST.name,

@@ -15,25 +15,29 @@ fn speed(data: &Data<'_>, ours: &str, peer: &str, x: f64) -> Option<Spread> {
     data.ratio((peer, x), (ours, x))
 }
 
-/// The range of one of our series against each peer, and its worst load.
-fn sentences(data: &Data<'_>, ours: &str) -> Option<String> {
-    let mut ranges = Vec::new();
-    let mut all = Vec::new();
-    for peer in PEERS {
-        let first = all.len();
-        for (x, label) in data.labels() {
-            all.extend(speed(data, ours, peer, x).map(|speed| (speed, label)));
-        }
-        if let Some(span) = span(all[first..].iter().map(|(speed, _)| Some(*speed))) {
-            ranges.push(format!("{span} the speed of {peer}"));
-        }
-    }
-    let worst = lowest(all.iter().map(|(speed, _)| Some(*speed)))?;
-    let (_, label) = all.iter().find(|(speed, _)| *speed == worst)?;
+/// The range of the loads' speeds against one peer, and the worst load.
+pub(super) fn range(loads: &[(Spread, &str)], peer: &str) -> Option<String> {
+    let speeds = loads.iter().map(|(speed, _)| Some(*speed));
+    let worst = lowest(speeds.clone())?;
+    let (_, label) = loads.iter().find(|(speed, _)| *speed == worst)?;
     Some(format!(
-        "run at {}. The worst case is “{label}”.",
-        ranges.join(", and ")
+        "{} the speed of {peer} (worst: “{label}”)",
+        span(speeds)?
     ))
+}
+
+/// The range of one of our series against each peer.
+fn sentences(data: &Data<'_>, ours: &str) -> Option<String> {
+    let labels = data.labels();
+    let against = |peer| {
+        let loads: Vec<(Spread, &str)> = labels
+            .iter()
+            .filter_map(|(x, label)| Some((speed(data, ours, peer, *x)?, label.as_str())))
+            .collect();
+        range(&loads, peer)
+    };
+    let ranges: Vec<String> = PEERS.into_iter().filter_map(against).collect();
+    (!ranges.is_empty()).then(|| format!("run at {}.", ranges.join(", and ")))
 }
 
 fn table(data: &Data<'_>) -> Table {
@@ -94,11 +98,11 @@ mod tests {
     use crate::record::tests::{record, results};
 
     #[test]
-    fn the_headline_has_the_default_layout_against_each_peer_and_names_the_worst_load() {
+    fn the_headline_has_the_default_layout_and_the_worst_load_against_each_peer() {
         let runs = [
             (DBOS, 0.0, "INSERT", 1.0),
             (SPREAD, 0.0, "INSERT", 10.0),
-            (REPLICATED, 0.0, "INSERT", 2.0),
+            (REPLICATED, 0.0, "INSERT", 0.4),
             (ALONE, 0.0, "INSERT", 0.5),
             (DBOS, 1.0, "restart", 400.0),
             (REPLICATED, 1.0, "restart", 200.0),
@@ -113,14 +117,14 @@ mod tests {
         let view = view(&Data { results, cores: 2 });
         assert_eq!(
             view.headline.unwrap(),
-            "In a new database, everyday operations run at 0.50 to 2 × the speed of PostgreSQL \
-             with two standbys, and 0.25 to 0.50 × the speed of PostgreSQL alone. The worst case \
-             is “restart”."
+            "In a new database, everyday operations run at 0.40 to 0.50 × the speed of PostgreSQL \
+             with two standbys (worst: “INSERT”), and 0.25 to 0.50 × the speed of PostgreSQL alone \
+             (worst: “restart”)."
         );
-        let spread = "0.050 × the speed of PostgreSQL alone. The worst case is “INSERT”.";
+        let spread = "0.050 × the speed of PostgreSQL alone (worst: “INSERT”).";
         assert!(view.summary.unwrap().ends_with(spread));
         let rows = view.table.unwrap().rows;
-        assert_eq!(rows[0][2..], ["2", "1", "2 ×", "10", "0.20 ×"]);
+        assert_eq!(rows[0][2..], ["0.40", "1", "0.40 ×", "10", "0.040 ×"]);
         assert_eq!(rows[3][2..], ["100", "400", "0.25 ×", "–", "–"]);
     }
 }

@@ -4,8 +4,9 @@ use super::{
     ATOMIC, ATOMIC_ARRAY, BINDFS, COMMANDS, JOB_MS, LOCAL, LOG_ENTRIES, Load, MOOSEFS, MOUNT,
     PROCESS, SANDBOXED_ARRAY, Side, WRITE_BACK, numbered,
 };
-use crate::figures::data::{At, Data, lowest};
-use crate::figures::view::{cell, span, times};
+use crate::figures::data::{At, Data};
+use crate::figures::everyday::view::range;
+use crate::figures::view::{cell, times};
 use crate::figures::{Table, ranged};
 use crate::record::{Metric, Spread};
 
@@ -96,17 +97,11 @@ pub fn tables(data: &Data<'_>) -> Vec<Table> {
 }
 
 /// The range of the default mount against one peer, and its worst load.
-fn range(data: &Data<'_>, peer: Side, name: &str) -> Option<String> {
+fn against(data: &Data<'_>, peer: Side, name: &str) -> Option<String> {
     let speed_of =
         |(x, load): (f64, &Load)| Some((speed(data, (MOUNT.series, x), peer)?, load.label));
     let all: Vec<(Spread, &str)> = numbered().filter_map(speed_of).collect();
-    let speeds = all.iter().map(|(speed, _)| Some(*speed));
-    let worst = lowest(speeds.clone())?;
-    let (_, label) = all.iter().find(|(speed, _)| *speed == worst)?;
-    Some(format!(
-        "{} the speed of {name} (worst: “{label}”)",
-        span(speeds)?
-    ))
+    range(&all, name)
 }
 
 fn arrays(data: &Data<'_>) -> Option<String> {
@@ -123,7 +118,7 @@ fn arrays(data: &Data<'_>) -> Option<String> {
 pub fn sentences(data: &Data<'_>) -> Option<String> {
     let peers = PEERS.into_iter().zip(["ext4", "bindfs", "MooseFS"]);
     let ranges: Vec<String> = peers
-        .filter_map(|(peer, name)| range(data, peer, name))
+        .filter_map(|(peer, name)| against(data, peer, name))
         .collect();
     let mount = (!ranges.is_empty()).then(|| {
         format!(
