@@ -4,10 +4,12 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use kernel_db::node::Durability;
+use kernel_db::node::admin::Administration;
+use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, PATIENCE, SYNC_HANGS, query};
+use crate::members::settled;
 
 const STALLED: &str = "SELECT count(*) FROM dbos.node_health WHERE problem = 'has a stalled disk'";
 const LED_BY_2: &str = "SELECT count(*) FROM dbos.partitions WHERE leader = 2";
@@ -82,6 +84,35 @@ async fn a_node_leads_nothing_while_its_disk_is_stalled() {
     fs::remove_file(hangs).unwrap();
     until_count(&client, PROBLEMS, 0).await;
     until_count(&client, LED_BY_2, 1).await;
+}
+
+#[tokio::test]
+async fn a_leaving_leader_passes_over_a_follower_with_a_stalled_disk() {
+    let cluster = Cluster::start(4, 1, 3, Durability::Fsync);
+    let client = cluster.connect(3).await;
+    cluster.ready(&client).await;
+    until_done(&client, "CREATE TABLE IF NOT EXISTS t (k int PRIMARY KEY)").await;
+    let leader = "SELECT leader::int8 FROM dbos.partitions";
+    until_count(&client, leader, 1).await;
+    let hangs = cluster.dir().join(format!("2.{SYNC_HANGS}"));
+    fs::write(&hangs, "").unwrap();
+    until_done(&client, "INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING").await;
+    until_count(&client, STALLED, 1).await;
+
+    // Node 2 is the first of the remaining voters, and only a few entries behind.
+    let config = NodeConfig::load(&cluster.configs().path(3)).unwrap();
+    let administration = || Administration {
+        config: &config,
+        node: 3,
+        address: cluster.nodes[2].peer,
+    };
+    administration().remove(1).await.unwrap();
+    let on_node_1 = "SELECT count(*) FROM dbos.replicas WHERE node_id = 1 AND partition_id = 0";
+    until_count(&client, on_node_1, 0).await;
+    assert_eq!(query(&client, "SELECT count(*) FROM t").await, "1");
+
+    fs::remove_file(hangs).unwrap();
+    settled(&cluster, administration(), &[2, 3, 4]).await;
 }
 
 #[tokio::test]
