@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `dbos` commands in an empty data directory | [`Home`] |
 //! | a cluster made by `dbos cluster up` | [`LocalCluster`] |
-//! | both engines that a service must work on | [`engines`] |
+//! | both engines that a service must work on | [`mod@engines`] |
 //! | node processes to kill, pause and restart | [`NodeProcesses`] |
 //! | a node in the test's own process | [`NodeThread`] |
 //! | node configuration files | [`Configs`] |

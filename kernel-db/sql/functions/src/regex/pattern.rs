@@ -3,7 +3,7 @@
 //! The `regex` crate prefers the first alternative that matches, as Perl does. That serves tests for
 //! a match, and [deterministic](super::deterministic) patterns. For the others it only finds where
 //! the leftmost match starts. As in PostgreSQL, the match is then the longest or the shortest from
-//! there, by the [preference](super::tree) of the whole pattern, and [`groups`] divides it.
+//! there, by the [preference](super::tree) of the whole pattern, and [`mod@groups`] divides it.
 
 use std::cell::{OnceCell, RefCell};
 use std::num::NonZeroUsize;
