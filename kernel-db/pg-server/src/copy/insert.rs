@@ -2,7 +2,7 @@
 //!
 //! All batches belong to one transaction, which is the client's or an implicit one. A batch that the
 //! backend has encoded is one statement. Any other batch, and one that has failed, becomes INSERT
-//! statements with a power of two of rows, so a load plans at most eleven.
+//! statements with a power of two of rows, so a load plans at most twelve.
 
 use std::any::Any;
 use std::fmt::Write;

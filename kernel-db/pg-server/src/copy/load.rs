@@ -17,7 +17,8 @@ use crate::backend::{Column, Notice, RowEncoder, Statement};
 use crate::budget::Held;
 use crate::simple::Suspended;
 
-const BATCH_ROWS_MAX: usize = 1024;
+/// A batch costs a request to each partition for its keys, and another for its unique values.
+const BATCH_ROWS_MAX: usize = 2048;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 /// Batches that threads decode while an earlier one is inserted, and their bytes.
 const AHEAD_BATCHES_MAX: usize = 4;
