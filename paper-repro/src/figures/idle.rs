@@ -1,10 +1,11 @@
 //! The processor time of a default `dbos up` that has nothing to do.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use dbos_operation::program::SERVER;
 
 use super::{FURTHER, Figure, Plan, chart, runs};
 use crate::action::Outcome;
@@ -24,11 +25,13 @@ pub const FIGURE: Figure = Figure {
     ..FURTHER
 };
 
-/// Nanoseconds on a processor, for each thread of each process that runs `program`.
-fn thread_times(program: &Path) -> anyhow::Result<BTreeMap<i32, u64>> {
+/// Nanoseconds on a processor, for each thread of each process that runs `dbos` or its server.
+fn thread_times(dbos: &Path) -> anyhow::Result<BTreeMap<i32, u64>> {
+    let server = dbos.with_file_name(SERVER);
+    let is_ours = |program: PathBuf| program == dbos || program == server;
     let processes = procfs::process::all_processes()?.flatten();
-    let own = processes.filter(|process| process.exe().is_ok_and(|path| path == program));
-    let threads = own.filter_map(|process| process.tasks().ok()).flatten();
+    let ours = processes.filter(|process| process.exe().is_ok_and(is_ours));
+    let threads = ours.filter_map(|process| process.tasks().ok()).flatten();
     let time = |thread: procfs::process::Task| {
         Some((thread.tid, thread.schedstat().ok()?.sum_exec_runtime))
     };

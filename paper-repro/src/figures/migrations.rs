@@ -1,12 +1,10 @@
 //! The whole migrations of Airflow and Wagtail, beside PostgreSQL. The application suite runs them.
 
-use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Context;
 use bench::peers::NotInstalled;
 
-use super::runs::{self, ONE, POSTGRES};
+use super::runs::{self, ONE, POSTGRES, TcpLogin};
 use super::{FURTHER, Figure, Plan, chart};
 use crate::action::{Outcome, block_on};
 use crate::plan::Point;
@@ -30,7 +28,7 @@ pub const FIGURE: Figure = Figure {
 };
 
 /// Migrates a new database, and returns the seconds that the application's command took.
-fn migrate(systems: &Systems, application: &str, url: &str) -> anyhow::Result<f64> {
+fn migrate(systems: &Systems, application: &str, login: &TcpLogin) -> anyhow::Result<f64> {
     let name = application.to_lowercase();
     let installed = systems.programs().built.join("../applications");
     if !installed.join(&name).join("installed").exists() {
@@ -38,26 +36,26 @@ fn migrate(systems: &Systems, application: &str, url: &str) -> anyhow::Result<f6
             NotInstalled(format!("no {application}: run `make setup-applications`")).into(),
         );
     }
-    let mut command = Command::new("python3");
+    let mut command = login.command("python3");
     command
         .arg("-B")
         .arg(systems.programs().repository.join(RUNNER));
-    command.args([&name, url, "--time-migration", "--installed"]);
+    command.args([&name, &login.url, "--time-migration", "--installed"]);
     Ok(runs::output(command.arg(installed))?.trim().parse()?)
 }
 
 fn run(systems: &mut Systems, system: &System, x: f64, scale: Scale) -> anyhow::Result<Outcome> {
-    let target = systems.target(system)?;
-    let url = runs::tcp_url(&target.urls.concat()).context("no URL")?;
+    let target = systems.target_mut(system)?;
+    let login = TcpLogin::of(target)?;
     let version = block_on(target.version())??;
     if scale != Scale::Smoke {
         // Python compiles an application's modules in its first run.
         systems.prepare_once(system, |systems| {
-            let warm_up = |application| migrate(systems, application, &url).map(drop);
+            let warm_up = |application| migrate(systems, application, &login).map(drop);
             APPLICATIONS.into_iter().try_for_each(warm_up)
         })?;
     }
-    let seconds = migrate(systems, APPLICATIONS[x as usize], &url)?;
+    let seconds = migrate(systems, APPLICATIONS[x as usize], &login)?;
     Ok(runs::outcome(1, [(x, 60.0 / seconds)], &version))
 }
 

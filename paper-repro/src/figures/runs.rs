@@ -1,5 +1,6 @@
 //! Builds the points of the figures, each with its planned time.
 
+use std::ffi::{OsStr, OsString};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -8,8 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use bench::files::{Calls, Layout, Shape};
 use bench::sched::{Policy, Spec};
-use bench::{Kind, Latency, Processors};
-use dbos_client::Transport;
+use bench::{Kind, Latency, Processors, Target};
+use dbos_client::{Parameters, Transport};
 use serde::Deserialize;
 
 use crate::action::{Load, Outcome};
@@ -231,8 +232,32 @@ pub fn fifo() -> Kind {
 }
 
 /// The TCP address of a local server. Other languages do not read a socket's folder as a URL's host.
-pub fn tcp_url(url: &str) -> Option<String> {
-    let mut parameters = dbos_client::Parameters::parse(url).ok()?;
-    parameters.set("host", "127.0.0.1");
-    Some(parameters.to_string())
+pub struct TcpLogin {
+    /// It lacks the password, because other users can read a program's arguments.
+    pub url: String,
+    password: Option<OsString>,
+}
+
+impl TcpLogin {
+    pub fn of(target: &mut Target) -> anyhow::Result<Self> {
+        let url = match target.private_servers().first() {
+            Some(postgres) => postgres.url(),
+            None => target.urls.concat(),
+        };
+        let mut parameters = Parameters::parse(&url)?;
+        parameters.set("host", "127.0.0.1");
+        Ok(Self {
+            url: dbos_client::without_password(&parameters.to_string()),
+            password: parameters.get("password").map(OsString::from),
+        })
+    }
+
+    /// A command with the password in its environment.
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new(program);
+        if let Some(password) = &self.password {
+            command.env("PGPASSWORD", password);
+        }
+        command
+    }
 }

@@ -1,12 +1,11 @@
 //! Workflows through the unmodified library DBOS Transact for Go, beside PostgreSQL.
 
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
 use bench::peers::NotInstalled;
 
-use super::runs::{self, ONE, POSTGRES};
+use super::runs::{self, ONE, POSTGRES, TcpLogin};
 use super::{FURTHER, Figure, Plan, chart};
 use crate::action::{Outcome, block_on};
 use crate::plan::Point;
@@ -31,11 +30,11 @@ fn run(systems: &mut Systems, system: &System, duration: Duration) -> anyhow::Re
     if !program.exists() {
         return Err(NotInstalled("no Go program: run `make setup-transact`".into()).into());
     }
-    let target = systems.target(system)?;
-    let url = runs::tcp_url(&target.urls.concat()).context("no URL")?;
+    let target = systems.target_mut(system)?;
+    let login = TcpLogin::of(target)?;
     let version = block_on(target.version())??;
     let milliseconds = format!("{}ms", duration.as_millis());
-    let printed = runs::output(Command::new(program).args([url, milliseconds]))?;
+    let printed = runs::output(login.command(program).args([&login.url, &milliseconds]))?;
     let (count, seconds) = printed.trim().split_once(' ').context("no result")?;
     let count: u64 = count.parse()?;
     let rate = count as f64 / seconds.parse::<f64>()?;

@@ -140,6 +140,8 @@ def main():
     arguments = ["--time-migration"] if args.time_migration else []
     with new_database(args.url, args.name, args.keep) as url:
         variables = {**environment(installed, part), "DATABASE_URL": url}
+        if "PGPASSWORD" in os.environ:
+            variables["PGPASSWORD"] = os.environ["PGPASSWORD"]
         sys.exit(run_scenario(SCENARIOS[args.name], arguments, variables))
 
 
