@@ -51,12 +51,14 @@ pub trait Cluster: Send + Sync + 'static {
 pub struct Process {
     pub node: u16,
     pub state: ProcessState,
+    /// `None` while the node is stopped.
+    pub pid: Option<u32>,
     /// The last lines of a stopped node's log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ProcessState {
     Running,

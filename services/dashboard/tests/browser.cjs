@@ -104,9 +104,16 @@ async function aJobIsFollowedToItsEnd(page) {
   fs.rmSync(gate, { force: true });
   const script = 'echo first; until [ -e "$0" ]; do sleep 0.1; done; echo sec"ond"';
   await page.goto(address("jobs"));
-  dbos("job", "submit", "--job-name", "followed", "--", "sh", "-c", script, gate);
+  const job = dbos("job", "submit", "--hold", "--job-name", "followed", "--", "sh", "-c", script, gate);
   await region(page, "Jobs").getByRole("link", { name: "followed" }).click();
+  // The job starts while the dialog is open.
+  await press(page, "Cancel job");
+  dbos("job", "release", job);
   await sees(region(page, "Output"), "first");
+  await press(page.getByRole("dialog"), "Cancel job");
+  await sees(page, "the job has changed");
+  await press(page, "Dismiss");
+  await sees(region(page, "Details"), /^running$/);
   await confirm(page, page, "Cancel job");
   await sees(region(page, "Details"), /^cancelled$/);
   await press(page, "Retry job");

@@ -23,7 +23,7 @@ let clockOffset = 0;
 export const server = {
   name: "",
   flags: "",
-  /** @type {{node: number, state: string, log?: string}[]} */
+  /** @type {NodeProcess[]} */
   processes: [],
   has_token: false,
   isReachable: true,

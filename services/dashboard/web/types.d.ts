@@ -20,6 +20,14 @@ interface Failure {
   script?: Step[] | null;
 }
 
+/** The process of one node of a local cluster. */
+interface NodeProcess {
+  node: number;
+  state: string;
+  pid: number | null;
+  log?: string;
+}
+
 interface Step {
   statement: string;
   is_rolled_back: boolean;

@@ -1,4 +1,4 @@
--- Cancels those of the workflows $1 that have not ended.
+-- Cancels those of the workflows $1 that have not ended. $2 is the status that they must have, or NULL.
 --
 -- Where creator_xid exists, owner_xid names the running execution. Clearing it stops that execution
 -- from recording another step.
@@ -12,5 +12,6 @@ SET status = 'CANCELLED',
     updated_at = (extract(epoch FROM now()) * 1000)::int8,
     completed_at = (extract(epoch FROM now()) * 1000)::int8
 WHERE s.workflow_uuid = ANY ($1) AND s.status NOT IN ('SUCCESS', 'ERROR', 'CANCELLED')
+  AND s.status = coalesce($2::text, s.status)
 RETURNING s.workflow_uuid
     , s.result_waiter_ids -- if workflow_status.result_waiter_ids

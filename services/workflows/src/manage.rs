@@ -54,7 +54,14 @@ pub struct Fork {
 impl Workflows {
     /// Cancels the workflows, and with `children` all their descendants. An executor notices the
     /// cancellation at the workflow's next step. If an id is unknown, nothing is cancelled.
-    pub async fn cancel(&mut self, ids: &[String], children: bool) -> Result<Vec<Outcome>> {
+    ///
+    /// With `status`, only the workflows that have it change.
+    pub async fn cancel(
+        &mut self,
+        ids: &[String],
+        children: bool,
+        status: Option<&str>,
+    ) -> Result<Vec<Outcome>> {
         self.transact(async |transaction, schema| {
             let mut seen = HashSet::new();
             let mut outcomes = Vec::new();
@@ -62,7 +69,7 @@ impl Workflows {
             // Each level is cancelled before its children are read, so it cannot start more.
             while !level.is_empty() {
                 let sql = schema.render(include_str!("../sql/cancel.sql"));
-                let cancelled = transaction.query(&sql, &[&level]).await?;
+                let cancelled = transaction.query(&sql, &[&level, &status]).await?;
                 wake_waiters(transaction, schema, &cancelled).await?;
                 outcomes.extend(report(transaction, schema, &level, &cancelled).await?);
                 if !children {

@@ -158,14 +158,20 @@ impl Cluster for Local {
     fn processes(&self) -> Vec<Process> {
         let spec = self.current();
         let process = |node: u16| {
-            let state = match process::running(&spec, node) {
+            let pid = process::running(&spec, node);
+            let state = match pid {
                 Some(_) if process::paused(&spec, node) => ProcessState::Paused,
                 Some(_) => ProcessState::Running,
                 None => ProcessState::Stopped,
             };
             let is_stopped = matches!(state, ProcessState::Stopped);
             let log = is_stopped.then(|| process::daemon(&spec, node).log_tail(LOG_LINES));
-            Process { node, state, log }
+            Process {
+                node,
+                state,
+                pid,
+                log,
+            }
         };
         spec.ids().into_iter().map(process).collect()
     }

@@ -4,19 +4,18 @@
 //! first, and returns no row if it has changed.
 
 mod branch;
+mod node;
 mod workflow;
-
-use std::process::Stdio;
 
 use dbos_client::Params;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::{Client, Row};
 
-use crate::cluster::{Cluster, NodeAction};
+use crate::cluster::Cluster;
 use crate::database::{Database, Scope};
 use crate::error::{Error, Result};
 
-const CANCEL_JOB: &str = "SELECT sched.cancel($1, $2)";
+const CANCEL_JOB: &str = include_str!("../sql/cancel_job.sql");
 const RETRY: &str = include_str!("../sql/retry.sql");
 const SCALE: &str = include_str!("../sql/scale.sql");
 const DRAIN: &str = include_str!("../sql/drain.sql");
@@ -32,6 +31,7 @@ pub enum Action {
     CancelJob {
         pool: i32,
         job: i64,
+        state: String,
     },
     RetryJob {
         pool: i32,
@@ -40,10 +40,7 @@ pub enum Action {
     },
     Branch(branch::Action),
     Workflow(workflow::Action),
-    Node {
-        command: NodeAction,
-        node: u16,
-    },
+    Node(node::Action),
     ScaleService(Scaling),
     DrainWorker {
         pool: i32,
@@ -104,10 +101,10 @@ pub async fn run(action: Action, database: &Database, cluster: &dyn Cluster) -> 
     let message = match action {
         Action::Workflow(action) => return action.run(database).await,
         Action::Branch(action) => action.run(database, cluster).await?,
-        Action::Node { command, node } => control_node(cluster, command, node)?,
+        Action::Node(action) => action.run(cluster)?,
         Action::ScaleService(scaling) => scaling.run(database).await?,
-        Action::CancelJob { pool, job } => {
-            let row = call(database, "the job", CANCEL_JOB, &[&pool, &job]).await?;
+        Action::CancelJob { pool, job, state } => {
+            let row = call(database, "the job", CANCEL_JOB, &[&pool, &job, &state]).await?;
             match row.try_get(0)? {
                 true => format!("job {job} cancelled"),
                 false => format!("job {job} had already ended"),
@@ -175,18 +172,5 @@ impl Scaling {
         let params: Params<'_> = &[&self.pool, &self.service, &self.version, &self.from, &to];
         call(database, "the service", SCALE, params).await?;
         Ok(format!("service {} scaled to {to}", self.service))
-    }
-}
-
-fn control_node(cluster: &dyn Cluster, action: NodeAction, node: u16) -> Result<String> {
-    let command = cluster.node_command(action, node);
-    let mut command =
-        command.ok_or_else(|| Error::refused("only a local cluster's nodes can be controlled"))?;
-    let output = command.stdin(Stdio::null()).output();
-    let output = output.map_err(|error| Error::refused(format!("cannot run dbos: {error}")))?;
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    match output.status.success() {
-        true => Ok(text(&output.stdout)),
-        false => Err(Error::refused(text(&output.stderr))),
     }
 }

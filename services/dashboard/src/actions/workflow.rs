@@ -23,7 +23,7 @@ pub struct Action {
 #[derive(Deserialize)]
 #[serde(tag = "change", rename_all = "snake_case")]
 enum Change {
-    Cancel,
+    Cancel { status: String },
     Resume { status: String },
     Fork { step: u32 },
 }
@@ -52,7 +52,10 @@ impl Action {
         let ids = [self.id.clone()];
         let placement = Placement::default();
         match &self.change {
-            Change::Cancel => report(&workflows.cancel(&ids, false).await?, "cancelled"),
+            Change::Cancel { status } => {
+                let outcomes = workflows.cancel(&ids, false, Some(status)).await?;
+                report(&outcomes, "cancelled")
+            }
             Change::Resume { status } if status == RUNNING => {
                 let error = Error::refused("the workflow is running, and would repeat its step");
                 Err(error.hint("if its executor is gone, cancel it, and then resume it"))

@@ -24,20 +24,29 @@ function state(name) {
 }
 
 /**
- * @param {number} node
- * @param {string} process
+ * @param {string} command
+ * @param {NodeProcess} process
+ * @returns {object}
+ */
+function nodeAction(command, process) {
+  const seen = { state: process.state, pid: process.pid };
+  return { action: "node", command, node: process.node, seen };
+}
+
+/**
+ * @param {NodeProcess} process
  * @returns {View[]}
  */
-function nodeButtons(node, process) {
+function nodeButtons(process) {
   /** @type {(label: string, options?: object) => View} */
   const button = (label, options) =>
-    actionButton(label, { action: "node", command: label.toLowerCase(), node }, options);
+    actionButton(label, nodeAction(label.toLowerCase(), process), options);
   const kill = button("Kill", {
     danger: true,
-    question: `Kill node ${node} with SIGKILL? Its data stays on disk.`,
+    question: `Kill node ${process.node} with SIGKILL? Its data stays on disk.`,
   });
-  if (process === "stopped") return [button("Restart")];
-  return [button("Restart"), button(process === "paused" ? "Resume" : "Pause"), kill];
+  if (process.state === "stopped") return [button("Restart")];
+  return [button("Restart"), button(process.state === "paused" ? "Resume" : "Pause"), kill];
 }
 
 /**
@@ -45,11 +54,9 @@ function nodeButtons(node, process) {
  * @returns {View}
  */
 function nodeCard(node) {
-  const process = moment()
-    ? undefined
-    : server.processes.find((item) => item.node === node.node_id)?.state;
-  const isLive = node.alive ?? process === "running";
-  const shown = process === "paused" ? "paused" : isLive && process !== "stopped" ? "live" : "down";
+  const process = server.processes.find((item) => !moment() && item.node === node.node_id);
+  const isLive = process?.state !== "stopped" && (node.alive ?? process?.state === "running");
+  const shown = process?.state === "paused" ? "paused" : isLive ? "live" : "down";
   const figures = [
     ["Leads", node.alive ? `${node.leaders} of ${node.replicas}` : "–"],
     ["Lag", format.count(node.lag)],
@@ -72,7 +79,7 @@ function nodeCard(node) {
           </div>`,
       )}
     </dl>
-    ${process ? html`<div class="buttons">${nodeButtons(node.node_id, process)}</div>` : nothing}
+    ${process ? html`<div class="buttons">${nodeButtons(process)}</div>` : nothing}
   </article>`;
 }
 
@@ -89,12 +96,10 @@ function nodesPanel(only) {
       : empty("There is no such node.");
   };
   // With all nodes down there is no result, but their buttons must stay.
-  const restart = (/** @type {{node: number, state: string}} */ { node, state }) =>
-    actionButton(`${state === "paused" ? "Resume" : "Restart"} node ${node}`, {
-      action: "node",
-      command: state === "paused" ? "resume" : "restart",
-      node,
-    });
+  const restart = (/** @type {NodeProcess} */ process) => {
+    const verb = process.state === "paused" ? "Resume" : "Restart";
+    return actionButton(`${verb} node ${process.node}`, nodeAction(verb.toLowerCase(), process));
+  };
   const tools = source.error
     ? server.processes.filter(({ state }) => state !== "running").map(restart)
     : nothing;

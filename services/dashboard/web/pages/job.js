@@ -156,7 +156,7 @@ function button(job) {
     return actionButton("Retry job", { action: "retry_job", ...target, finished: job.finished_at });
   return actionButton(
     "Cancel job",
-    { action: "cancel_job", ...target },
+    { action: "cancel_job", ...target, state: job.state },
     { danger: true, question: `Cancel job ${target.job} and stop its tasks?` },
   );
 }

@@ -216,7 +216,7 @@ export function workflowPage() {
     isUnfinished && status !== "CANCELLED"
       ? actionButton(
           "Cancel workflow",
-          { action: "workflow", change: "cancel", ...scope, id },
+          { action: "workflow", change: "cancel", ...scope, id, status },
           { danger: true, question: "Cancel this workflow at its next step?" },
         )
       : nothing,

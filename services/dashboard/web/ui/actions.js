@@ -37,12 +37,13 @@ addEventListener("hashchange", closeDialog);
 /**
  * @param {string} label
  * @param {object} action The request's body. It names the state that the page shows, and an open
- *   dialog keeps that.
+ *   dialog keeps that. Its field `seen` is for a state that changes while the action runs: the
+ *   button then stays busy.
  * @param {{question?: string, danger?: boolean, done?: (reply: Row) => void}} options
  * @returns {View}
  */
 export function actionButton(label, action, { question, danger, done } = {}) {
-  const key = JSON.stringify(action);
+  const key = JSON.stringify({ ...action, seen: undefined });
   const reason = moment()
     ? "The page shows the past."
     : server.has_token

@@ -31,7 +31,7 @@ pub async fn run(args: WorkflowArgs) -> Result<()> {
             Ok(())
         }
         WorkflowCommand::Cancel { ids, children } => {
-            let outcomes = wait(workflows.cancel(&ids, children)).await?;
+            let outcomes = wait(workflows.cancel(&ids, children, None)).await?;
             print::outcomes(&outcomes, "cancelled", args.json);
             Ok(())
         }

@@ -49,7 +49,8 @@ fn the_console_works_on_postgresql_which_has_no_past_and_no_nodes() {
     dashboard
         .post("console", json!({"sql": "TABLE t", "at": "-1s"}))
         .fails(422, "only DBOS");
-    let kill = json!({"action": "node", "command": "kill", "node": 1});
+    let kill =
+        json!({"action": "node", "command": "kill", "node": 1, "seen": {"state": "running"}});
     dashboard.post("actions", kill).fails(422, "local cluster");
 }
 

@@ -66,7 +66,7 @@ fn the_pages_of_the_services_work_on_postgresql() {
         assert_eq!(rows(panel, params).len(), count, "{panel}");
     }
     let act = |action| server.dashboard.post("actions", action);
-    act(json!({"action": "cancel_job", "pool": 0, "job": 1})).ok();
+    act(json!({"action": "cancel_job", "pool": 0, "job": 1, "state": "pending"})).ok();
     let finished = &rows("jobs/show", json!(["0", "1"]))[0]["finished_at"];
     act(json!({"action": "retry_job", "pool": 0, "job": 1, "finished": finished})).ok();
     act(json!({"action": "redrive", "queue": "orders", "dead": 0})).ok();

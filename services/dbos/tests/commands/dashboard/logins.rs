@@ -63,7 +63,7 @@ fn a_user_logs_in_and_has_only_the_rights_of_her_role() {
         .fails(422, "42501");
     ann.post(
         "actions",
-        json!({"action": "node", "command": "kill", "node": 1}),
+        json!({"action": "node", "command": "kill", "node": 1, "seen": {"state": "running"}}),
     )
     .fails(422, "can be controlled");
 

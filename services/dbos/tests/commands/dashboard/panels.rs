@@ -226,10 +226,10 @@ fn use_the_buttons(dashboard: &Dashboard) {
             .panel("jobs/show", json!({"params": ["0", job]}))
             .remove(0)
     };
-    let cancel = |job: i64| {
+    let cancel = |job: i64, state: &str| {
         dashboard.post(
             "actions",
-            json!({"action": "cancel_job", "pool": 0, "job": job}),
+            json!({"action": "cancel_job", "pool": 0, "job": job, "state": state}),
         )
     };
     let retry = |job: i64, seen: &Value| {
@@ -237,32 +237,37 @@ fn use_the_buttons(dashboard: &Dashboard) {
             json!({"action": "retry_job", "pool": 0, "job": job, "finished": seen["finished_at"]});
         dashboard.post("actions", action)
     };
-    cancel(3).ok();
+    cancel(3, "running").fails(409, "has changed");
+    assert_eq!(shown("3")["state"], "pending");
+    cancel(3, "pending").ok();
     let cancelled = shown("3");
     assert_eq!(cancelled["state"], "cancelled");
     retry(3, &cancelled).ok();
     assert_eq!(shown("3")["state"], "pending");
-    cancel(3).ok();
+    cancel(3, "pending").ok();
     retry(3, &cancelled).fails(409, "has changed");
     retry(1, &shown("1")).fails(422, "job 1 is succeeded");
-    cancel(99).fails(422, "P0002");
+    cancel(99, "pending").fails(422, "P0002");
 
-    let workflow = |change: &str, schema: &str, id: &str| {
+    let workflow = |change: &str, schema: &str, id: &str, status: &Value| {
         let body = json!({"action": "workflow", "change": change, "database": "shop", "schema": schema,
-            "id": id, "step": 2, "status": "CANCELLED"});
+            "id": id, "step": 2, "status": status});
         dashboard.post("actions", body)
     };
     let show = |id: &Value| {
         let request = json!({"params": [id], "database": "shop", "schema": "dbos"});
         dashboard.panel("workflows/show", request).remove(0)
     };
-    workflow("resume", "dbos", "waiting").fails(409, "has changed");
-    workflow("cancel", "dbos", "waiting").ok();
+    let status = show(&"waiting".into())["status"].take();
+    let stopped = json!("CANCELLED");
+    workflow("resume", "dbos", "waiting", &stopped).fails(409, "has changed");
+    workflow("cancel", "dbos", "waiting", &json!("PENDING")).fails(409, "has changed");
+    workflow("cancel", "dbos", "waiting", &status).ok();
     assert_eq!(show(&"waiting".into())["status"], "CANCELLED");
-    workflow("resume", "dbos", "waiting").ok();
+    workflow("resume", "dbos", "waiting", &stopped).ok();
     assert_eq!(show(&"waiting".into())["status"], "ENQUEUED");
-    let fork = workflow("fork", "dbos", HOSTILE).ok();
+    let fork = workflow("fork", "dbos", HOSTILE, &Value::Null).ok();
     assert_eq!(fork["message"], "workflow forked; steps copied: 1");
     assert_eq!(show(&fork["id"])["forked_from"], HOSTILE);
-    workflow("cancel", HOSTILE, "paid").fails(422, "has no workflows");
+    workflow("cancel", HOSTILE, "paid", &status).fails(422, "has no workflows");
 }

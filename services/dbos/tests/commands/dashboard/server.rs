@@ -164,10 +164,11 @@ fn panels_keep_working_while_the_buttons_kill_and_pause_their_node() {
     home.dbos(&["cluster", "up", "--durability", "memory"]);
     let server = Foreground::start(&home, &[]);
     let dashboard = &server.dashboard;
-    let control = |command: &str, node: u16| {
+    let processes = || dashboard.send("GET /api/state", &[], "").ok()["processes"].clone();
+    let control = |command: &str, node: u16, seen: &Value| {
         dashboard.post(
             "actions",
-            json!({"action": "node", "command": command, "node": node}),
+            json!({"action": "node", "command": command, "node": node, "seen": seen}),
         )
     };
     let alive = |expected: [bool; 3]| {
@@ -176,18 +177,27 @@ fn panels_keep_working_while_the_buttons_kill_and_pause_their_node() {
             nodes.iter().map(|node| &node["alive"]).eq(expected.iter())
         });
     };
-    let processes = || dashboard.send("GET /api/state", &[], "").ok()["processes"].clone();
     alive([true; 3]);
-    control("kill", 1).ok();
+    let first = processes();
+    control("kill", 1, &first[0]).ok();
     alive([false, true, true]);
-    assert_eq!(processes()[0], json!({"node": 1, "state": "stopped"}));
-    control("restart", 1).ok();
+    let stopped = json!({"node": 1, "state": "stopped", "pid": null});
+    assert_eq!(processes()[0], stopped);
+    control("restart", 1, &stopped).ok();
     alive([true; 3]);
-    control("pause", 2).ok();
+
+    // Pages that still show the stopped node, or its first process, leave the new process alone.
+    let restarted = processes();
+    control("restart", 1, &stopped).fails(409, "has changed");
+    control("kill", 1, &first[0]).fails(409, "has changed");
+    assert_eq!(processes(), restarted);
+
+    control("pause", 2, &first[1]).ok();
     alive([true, false, true]);
     assert_eq!(processes()[1]["state"], "paused");
-    control("resume", 2).ok();
-    control("kill", 9).fails(422, "9");
+    control("kill", 2, &first[1]).fails(409, "has changed");
+    control("resume", 2, &processes()[1]).ok();
+    control("kill", 9, &first[0]).fails(422, "9");
     home.dbos(&["down"]);
     dashboard
         .post("panels/cluster/nodes", json!({}))
