@@ -137,6 +137,18 @@ async function theConsoleReportsWhatHasHappened(page) {
   await sees(region(page, "Tables"), "public.totals");
 }
 
+async function aQuietWorkerShowsItsTasks(page) {
+  const job = dbos("job", "submit", "--job-name", "buried", "--", "true");
+  dbos("job", "wait", job);
+  const worker = sql(`SELECT worker_id FROM sched.attempt WHERE pool = 0 AND job_id = ${job}`).split("\n")[1];
+  sql(`INSERT INTO sched.attempt (pool, job_id, task_index, attempt, user_name, worker_id, cpus,
+                                  started_at, finished_at, cause, exit_code)
+       SELECT 0, 9999, n, 1, 'dbos', 99, 1, now(), now(), 'exit', 0 FROM generate_series(1, 20000) n`);
+  await page.goto(address("worker", { id: worker }));
+  await region(page, "Timeline").getByTitle(`job ${job} (buried)`).waitFor({ state: "attached" });
+  sql("DELETE FROM sched.attempt WHERE pool = 0 AND job_id = 9999");
+}
+
 async function oneRowOfManyIsFound(page) {
   const job = dbos("job", "submit", "--array", "1-120", "--", "sh", "-c", "[ $DBOS_TASK_INDEX != 111 ]");
   spawnSync(program, ["job", "wait", job]);
@@ -211,6 +223,7 @@ module.exports = {
     aConflictIsResolved,
     aButtonActsOnceAndAdmitsALostReply,
     theConsoleReportsWhatHasHappened,
+    aQuietWorkerShowsItsTasks,
     oneRowOfManyIsFound,
     aPageTellsWhatTheCommandTells,
   ],

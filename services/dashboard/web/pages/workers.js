@@ -59,6 +59,20 @@ function span(attempt) {
 }
 
 /**
+ * One worker's attempts are sought in the whole period only if the pool's latest ones have too few.
+ * That search may scan the table.
+ * @param {number} period
+ * @param {string | null} only
+ * @returns {Query}
+ */
+function timelineQuery(period, only) {
+  const latest = query("workers/timeline", [pool(), period, only]);
+  const ended = latest.rows?.filter((row) => row.finished_at);
+  const mayLackSome = only !== null && ended !== undefined && ended.length < ENDED_MAX;
+  return mayLackSome ? query("workers/timeline", [pool(), period, only, "true"]) : latest;
+}
+
+/**
  * @param {string | null} only
  * @returns {View}
  */
@@ -95,7 +109,7 @@ function timelinePanel(only) {
         ${isCut ? "The period is shortened to the last 1,000 attempts." : nothing}
       </p>`;
   };
-  return panel("Timeline", query("workers/timeline", [pool(), period, only]), body, {
+  return panel("Timeline", timelineQuery(period, only), body, {
     tools: choiceFilter("period", "Period", PERIODS),
   });
 }

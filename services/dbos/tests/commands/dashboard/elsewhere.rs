@@ -51,6 +51,7 @@ fn the_pages_of_the_services_work_on_postgresql() {
         ("jobs/waits", json!(["0", "1", null, "0", null]), 0),
         ("workers/list", json!(["0", null, "0", "a"]), 0),
         ("workers/timeline", json!(["0", "60", "1"]), 0),
+        ("workers/timeline", json!(["0", "60", "1", "true"]), 0),
         ("services/list", json!(["0", null, "0", "we"]), 1),
         ("services/cron", json!(["0", null, "0", "tick"]), 1),
         ("files/list", json!(["dbos", "/", tree, "", "oc"]), 1),

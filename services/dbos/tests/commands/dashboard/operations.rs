@@ -201,6 +201,31 @@ fn services_workers_and_dead_letters_are_looked_after(home: &Home, dashboard: &D
 }
 
 #[test]
+fn the_attempts_of_a_worker_are_found_behind_those_of_a_busier_one() {
+    let home = Home::new();
+    let dashboard = up(&home, "1");
+    home.dbos(&["run", "--job-name", "early", "--", "true"]);
+    let later =
+        "INSERT INTO sched.attempt (pool, job_id, task_index, attempt, user_name, worker_id,
+                                            cpus, started_at, finished_at, cause)
+        SELECT 0, 2, n, 1, 'dbos', 7, 1, now(), now() + n * interval '1 ms', 'exit'
+        FROM generate_series(1, 20000) n";
+    home.dbos(&["sql", "-c", later]);
+    let shown = |worker: &str, whole: &str, column: &str| -> Vec<Value> {
+        let request = json!({"params": ["0", "3600", worker, whole]});
+        let rows = dashboard.panel("workers/timeline", request);
+        rows.iter().map(|row| row[column].clone()).collect()
+    };
+    assert!(shown("1", "false", "name").is_empty());
+    assert_eq!(shown("1", "true", "name"), ["early"]);
+    for whole in ["false", "true"] {
+        let mut tasks = shown("7", whole, "task_index");
+        tasks.sort_by_key(Value::as_i64);
+        assert_eq!(tasks, Vec::from_iter(19_001..=20_000));
+    }
+}
+
+#[test]
 fn a_drained_worker_and_a_stopping_one_are_named_as_such() {
     let home = Home::new();
     let dashboard = up(&home, "1");

@@ -91,7 +91,7 @@ fn cases_with_history(home: &str) -> Vec<Case> {
         ("jobs/log_matches", json!(["0", "1", "ONERROR", null]), json!({"stream": "stderr"})),
         ("jobs/task_log", json!(["0", "2", NEWEST, "1"]), json!({"data": HOSTILE_LINE, "is_first": true})),
         ("workers/list", json!(["0", "1", "0"]), json!({"name": "node-1", "state": "ready"})),
-        ("workers/timeline", json!(["0", "3600"]), json!({"job_id": 2, "exit_code": 3})),
+        ("workers/timeline", json!(["0", "3600", null]), json!({"job_id": 2, "exit_code": 3})),
         ("services/list", json!(["0", null, "0"]), json!({"name": "web", "healthy": 1})),
         ("services/replicas", json!(["0", "web", "0"]), json!({"instance": "web-0", "healthy": true})),
         ("services/cron", json!(["0", "nightly", "0"]), json!({"schedule": "30 2 1 1 *"})),

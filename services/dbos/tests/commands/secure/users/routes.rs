@@ -115,7 +115,7 @@ impl Data {
             "usage/queues" => json!(["10", name]),
             "usage/resources" => json!(["10", "0", "job", job, ""]),
             "usage/throughput" => json!(["10", "0"]),
-            "workers/timeline" => json!(["0", "3600"]),
+            "workers/timeline" => json!(["0", "3600", null]),
             _ => json!([]),
         }
     }
