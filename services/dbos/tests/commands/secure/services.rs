@@ -32,7 +32,8 @@ fn services_run_and_never_lend_the_administrators_rights() {
 
     sql(&home, APPLICATION);
     run(&home, "workflow cancel a");
-    let cancel = json!({"action": "workflow", "change": "cancel", "database": "dbos", "schema": "app", "id": "b"});
+    let cancel = json!({"action": "workflow", "change": "cancel", "database": "dbos", "schema": "app",
+        "id": "b", "status": "PENDING"});
     dashboard.post("actions", cancel).ok();
     let ran_as = "SELECT string_agg(ran_as, ' ') FROM app.workflow_status";
     assert_eq!(sql(&home, ran_as), "ann ann");

@@ -230,8 +230,10 @@ impl<'a> Reader<'a> {
         for line in listings {
             assert!(!other.is_in(&user.run(line)), "{line}");
         }
-        let cancel =
-            json!({"action": "cancel_job", "pool": 0, "job": other.job.parse::<i64>().unwrap()});
+        let job: i64 = other.job.parse().unwrap();
+        let state = format!("SELECT state FROM sched.job WHERE pool = 0 AND job_id = {job}");
+        let state = sql(user.home, &state);
+        let cancel = json!({"action": "cancel_job", "pool": 0, "job": job, "state": state});
         let refused = self.server.dashboard.post("actions", cancel);
         refused.fails(422, "42501");
         for (action, code) in [
