@@ -231,7 +231,7 @@ pub fn fifo() -> Kind {
     Kind::Sched(Spec::new(Policy::Fifo))
 }
 
-/// The TCP address of a local server. Other languages do not read a socket's folder as a URL's host.
+/// A login to a local server over TCP. Other languages do not read a socket's folder as a URL's host.
 pub struct TcpLogin {
     /// It lacks the password, because other users can read a program's arguments.
     pub url: String,

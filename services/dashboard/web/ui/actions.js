@@ -37,8 +37,8 @@ addEventListener("hashchange", closeDialog);
 /**
  * @param {string} label
  * @param {object} action The request's body. It names the state that the page shows, and an open
- *   dialog keeps that. Its field `seen` is for a state that changes while the action runs: the
- *   button then stays busy.
+ *   dialog keeps that. A state that the action itself changes belongs in the field `seen`. The button
+ *   ignores that field when it looks for its request, so it stays busy until the reply arrives.
  * @param {{question?: string, danger?: boolean, done?: (reply: Row) => void}} options
  * @returns {View}
  */
